@@ -14,6 +14,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "api/error_codec.hpp"
 #include "api/join.hpp"
 #include "async/spawn.hpp"
 #include "net/call_peer.hpp"
@@ -275,10 +276,7 @@ result<response> parse_response(const json& body) {
     for (const auto& text : array_of(body, "notices")) answer.notices.push_back(text_of(text));
     const json& failure = member(body, "error");
     if (failure.is_object()) {
-        answer.failure = net::decode_error(failure);
-        // older peer
-        if (answer.failure->message.starts_with("unknown request"))
-            answer.failure->hint = "The running repld is older than replctl. Restart it.";
+        answer.failure = api::decode_error(failure);
         // An error that says "done" would be taken for success by every script.
         if (answer.code == exit_code::done) answer.code = exit_code_of(answer.failure->code);
     }

@@ -8,7 +8,6 @@
 #include "advice/restart_plan.hpp"
 #include "advice/successors.hpp"
 #include "advice/switchover_basis.hpp"
-#include "core/release.hpp"
 #include "services/cluster.hpp"
 #include "services/verdicts.hpp"
 
@@ -124,10 +123,6 @@ check_list check_restart_advice(const cluster_snapshot& now) {
     const auto is_unfit = [&now](node_id id) { return stays_unfit(*now.status(id)); };
     if (!plan.candidates.empty() && std::ranges::all_of(plan.candidates, is_unfit))
         add_reported(now, plan.candidates.front(), {"fitness"}, plan.findings);
-    // A primary before 0.5 has only --force for this.
-    if (parse_release(now.status(now.leader)->version()) < release_id::v0_5)
-        for (finding& each : plan.findings)
-            if (!each.waived_by.empty()) each.waived_by = "--force";
     return std::move(plan.findings);
 }
 

@@ -171,7 +171,6 @@ private:
     [[nodiscard]] bool all_could_follow(node_id id) const {
         const auto node = view_.nodes.find(id);
         if (node == view_.nodes.end() || !node->second.unavailable.empty()) return false;
-        // A release before 0.5 does not report its delay in its status.
         if (node->second.facts.apply_delay_ms > 0) return false;
         return std::ranges::all_of(replay_limits, [&](const char* limit) {
             return next_limit(node->second, limit) <= next_limit(primary_, limit);

@@ -71,11 +71,7 @@ private:
     // What only the target knows. This node's view of the cluster state and of the stream is newer.
     void takeover() {
         using enum api::obstacle_cause;
-        if (!v_.takeover)
-            return add(
-                "takeover", finding::verdict::warning,
-                fmt::format(
-                    "{} runs an older release, and does not report whether it can take over", to_));
+        if (!v_.takeover) return;  // it has not reported as a standby yet
         for (const api::obstacle& each : *v_.takeover)
             if (each.cause == needs_restart ||
                 (!each.partial && (!each.check.empty() || each.cause == other)))

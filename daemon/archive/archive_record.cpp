@@ -60,7 +60,7 @@ task<result<void>> archive_store::save() {
 
 void archive_store::adopt(const node_status& status) {
     if (!status.leads || !status.writable || status.id != node_.cluster.leader()) return;
-    if (!status.archive)  // an older release, or archiving is off
+    if (!status.archive)  // archiving is off
         now().ledger.waiting.begin = 0;
     else if (status.archive->ledger)
         now().ledger = *status.archive->ledger;

@@ -132,7 +132,7 @@ task<api::probe_result> probe_member(const node_services& node, member expected,
             other = fmt::format("the server of \"{}\"", m.name);
     if (other.empty() && !joining && expected.id != node.cluster.id() &&
         node.peers.is_linked(expected.id)) {
-        // It may have been restarted since its last status. A release before 0.6 does not say.
+        // It may have been restarted since its last status.
         const bool answered = co_await node.peers.refresh_status(expected.id, probe_limit / 4);
         const std::string own = started_at(expected.id);
         if (answered && !own.empty() && own != found.started_at)
@@ -164,7 +164,6 @@ std::optional<std::string> certificate_hint(const std::string& failure) {
 }
 
 std::string login_hint(const member& from, const member& to, const api::probe_result& failed) {
-    // An older daemon sends only the server's message, without the two flags.
     const auto mentions = [&](const char* text) {
         // outside text
         return failed.failure.find(text) != std::string::npos;
@@ -184,11 +183,11 @@ std::string login_hint(const member& from, const member& to, const api::probe_re
             "Add the role's password to ~/.pgpass on {}, with \"*\" as the database: replication "
             "looks for \"replication\" there. Or run \"replctl cluster password --generate\".",
             from.name);
-    if (failed.wrong_password || mentions("password authentication"))
+    if (failed.wrong_password)
         return "The password of repld's role was changed or never reached this node. Run \"replctl "
                "cluster password --generate\" to set a new one on all nodes.";
     const auto parsed = postgres::conninfo::parse_foreign(to.conninfo);
-    if (parsed && (failed.rejected_by_hba || mentions("pg_hba.conf"))) {
+    if (parsed && failed.rejected_by_hba) {
         const auto at = config::parse_endpoint(from.address);
         const std::string host =
             schema::refused_host(failed.failure, at ? at->host : std::string());

@@ -8,7 +8,6 @@
 #include <array>
 
 #include "commands/request_rights.hpp"
-#include "services/releases.hpp"
 
 namespace repld {
 
@@ -149,8 +148,6 @@ task<json> dispatcher::run(const command_entry& command, json arguments, net::re
         if (!state_kept) co_return api::encode_failure(cluster_.not_in_a_cluster());
         const auto admitted = co_await admit(command, arguments, origin);
         if (!admitted) co_return api::encode_failure(admitted.error());
-        if (const auto why = require_release(cluster_, peers_, {spec.name, spec.since}))
-            co_return api::encode_failure(*why);
         if (command.prepare)
             if (const auto why = command.prepare(arguments)) co_return api::encode_failure(*why);
         const bool for_leader =

@@ -95,7 +95,7 @@ api::credential_facts credentials_of(const doctor_context& c) {
     return facts;
 }
 
-// Asks the kernel, so it also works for a guard of an earlier release and after chrt.
+// Asks the kernel, so it also works after chrt.
 bool guard_has_normal_priority(const doctor_context& c) {
     const auto guard = c.status.daemon().guard;
     const auto pid = guard.find("pid");

@@ -13,17 +13,6 @@ namespace repld {
 
 namespace {
 
-// An older daemon reports only the current values.
-api::setting_values settings_after_restart(const api::node_report& report) {
-    if (!report.server.next_start.empty() || !report.configuration) return report.server.next_start;
-    const api::config_facts& now = *report.configuration;
-    const auto on_off = [](bool on) { return on ? "on" : "off"; };
-    return {{"wal_level", now.wal_level},
-            {"hot_standby", on_off(now.hot_standby)},
-            {"full_page_writes", on_off(now.full_page_writes)},
-            {"fsync", on_off(now.fsync)}};
-}
-
 void check_rewindable(const examined_node& n, finding_sink& out) {
     const auto directories = check_directories(n.report.server);
     if (directories) out.problem("rewind", directories->text, directories->hint);
@@ -36,7 +25,7 @@ void check_rewindable(const examined_node& n, finding_sink& out) {
                                 why->hint));
     else if (why)
         out.warning("rewind", why->text, why->hint);
-    else if (!directories && !check_rewind(n.report.server, settings_after_restart(n.report)))
+    else if (!directories && !check_rewind(n.report.server, n.report.server.next_start))
         out.ok("rewind", "this server can be rewound");
 }
 
@@ -250,7 +239,7 @@ void check_remote_role(const examined_node& n, const api::config_facts& config, 
 
 void check_harmful_settings(const examined_node& n, const api::config_facts& config,
                             finding_sink& out) {
-    const api::setting_values values = settings_after_restart(n.report);
+    const api::setting_values values = n.report.server.next_start;
     std::set<std::string> reported;
     for (const server_role role : {server_role::primary, server_role::standby})
         for (const setting_finding& f : check_settings(values, role))
@@ -275,14 +264,10 @@ void list_held_settings(const examined_node&, const api::config_facts& config, f
                                               fmt::join(*config.held_settings, ", ")));
 }
 
-void check_file_errors(const examined_node& n, const api::config_facts& config, finding_sink& out) {
-    // All but older daemons list these errors among their problems.
-    if (n.report.problems)
-        for (const diagnostic& problem : *n.report.problems)
-            if (problem.check == "files") return;
-    const auto errors = check_config_files(config.file_errors);
-    for (const diagnostic& e : errors) out.problem("files", e.text, e.hint);
-    if (errors.empty()) out.ok("files", "no errors in the configuration files");
+void check_file_errors(const examined_node&, const api::config_facts& config, finding_sink& out) {
+    // The node lists any errors among its problems.
+    if (check_config_files(config.file_errors).empty())
+        out.ok("files", "no errors in the configuration files");
 }
 
 // In synchronous mode the health monitor reports subscriptions.

@@ -216,8 +216,6 @@ std::string explain_leader(const api::node_explanation& leader) {
         return fmt::format("\"{}\" is the primary, but {}.", leader.name, leader.why_not_writable);
     if (leader.writable)
         return fmt::format("\"{}\" is the primary and accepts writes.", leader.name);
-    if (leader.why_not_writable.empty())  // an older release gives no reason
-        return fmt::format("\"{}\" holds the lease but does not accept writes.", leader.name);
     return fmt::format("\"{}\" holds the lease but does not accept writes: {}.", leader.name,
                        leader.why_not_writable);
 }

@@ -137,8 +137,8 @@ std::vector<std::string> force_consequences(const cluster_state& state, const st
                               quoted_name(&state, state.leader)),
             fmt::format(
                 "{} will be removed from the cluster. A removed host that returns stops accepting "
-                "writes as soon as it reaches this cluster, unless it runs an older release of "
-                "repld. It keeps its data until you run \"replctl node join ADDRESS\" there.",
+                "writes as soon as it reaches this cluster, unless its repld is too old to be "
+                "a member. It keeps its data until you run \"replctl node join ADDRESS\" there.",
                 lost)};
 }
 
@@ -213,24 +213,13 @@ task<promotion_reply> run_force_quorum(const promotion_context& ctx,
     api::promotion_response response{ctx.host.config.node.name, request.dry_run,
                                      force_consequences(*cluster.state(), *lost)};
     response.lost = *named;
-    std::vector<std::string> warnings;
-    for (const auto& [id, report] : found.reports) {
-        if (!report.outdated) continue;
-        warnings.push_back(
-            fmt::format("{} runs an older release of repld and may follow a lost host that "
-                        "returns. Wipe the lost hosts before starting them again.",
-                        cluster.quoted_name(id)));
-        response.consequences.push_back(warnings.back());
-    }
     if (request.dry_run) {
         response.text = fmt::format("would start an election without {}", *lost);
         co_return response;
     }
     const auto standing = co_await cluster.request(std::move(order), commit_limit);
     if (!standing) co_return standing.error();
-    auto reply = co_await wait_until_primary(ctx, std::move(response), request.wait, call);
-    reply.notices = std::move(warnings);
-    co_return reply;
+    co_return co_await wait_until_primary(ctx, std::move(response), request.wait, call);
 }
 
 task<result<api::unsent_wal_response>> serve_unsent_wal(server_host* server,

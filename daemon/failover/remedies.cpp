@@ -135,9 +135,8 @@ task<survey> survey_members(const cluster_service& cluster, peer_service& peers)
         if (!replies[i]) continue;
         api::node_explanation& explanation = *replies[i];
         auto report = protocol::decode_report(explanation.report.value_or(json()));
-        node_report& kept = found.reports[asked[i]];
-        if (report) kept = std::move(*report);
-        kept.outdated = !report;
+        if (!report) continue;
+        node_report& kept = found.reports[asked[i]] = std::move(*report);
         kept.lease_runs = kept.lease_runs || explanation.leads;
         explanation.report.reset();
         if (cluster.find(asked[i]) != nullptr)

@@ -87,7 +87,7 @@ std::string loss_sentence(const api::failover_summary& s) {
 }
 
 std::string outage_sentence(const api::failover_summary& s) {
-    const double promotion = s.promotion_seconds.value_or(s.outage_seconds);
+    const double promotion = s.promotion_seconds.value_or(s.outage_seconds);  // previous release
     if (!s.commit_outage_seconds)
         return fmt::format("Commits were interrupted for at least {:.1f} s.", s.outage_seconds);
     std::string text =
@@ -119,8 +119,8 @@ std::string rejoin_advice(const cluster_state& state, const std::string& failed,
                           const node_status* status) {
     const bool reachable = status != nullptr;
     const bool needs_consent = state.settings.rejoin == rejoin_policy::follow;
-    if (reachable && needs_consent && !status->advice.value_or("").empty())
-        return fmt::format(R"("{}" has not rejoined yet. {})", failed, *status->advice);
+    if (reachable && needs_consent && !status->advice.empty())
+        return fmt::format(R"("{}" has not rejoined yet. {})", failed, status->advice);
     if (reachable && !status->troubles.empty())
         return fmt::format(
             R"("{}" has not rejoined, and has a problem; see "replctl cluster show".)", failed);

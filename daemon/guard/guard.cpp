@@ -132,8 +132,6 @@ void guard::go_on_from_file() noexcept {
     auto found = file_.load();
     if (!found) return;
     record_ = *found;
-    // A predecessor of an earlier release has taken this guard for a daemon.
-    if (record_.daemon.pid == ::getpid()) record_.daemon = {};
     disk_.set_directory(record_.data_directory);
     const auto job = disk_.ask(disk_job::open);
     if (!armed()) return;

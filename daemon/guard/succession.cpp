@@ -22,30 +22,11 @@ constexpr duration predecessor_answer_timeout = 1500ms;
 constexpr duration predecessor_exit_timeout = 500ms;
 // No lease is renewed while the predecessor waits for its successor's confirmation.
 constexpr duration confirmation_timeout = 500ms;
-// Longer than the orderly exit of a healthy daemon.
-constexpr duration daemon_exit_timeout = 1s;
 constexpr duration replace_retry_pause = 20ms;
 
 template <class Message>
 const Message* answer_as(const std::optional<message>& answer) noexcept {
     return answer ? std::get_if<Message>(&*answer) : nullptr;
-}
-
-// An earlier release gives its token only to an attaching daemon, and kills the previous daemon
-// first. So ask only when that one has exited. A running daemon sends the token to its next guard
-// by itself, unless it is about to exit: hence the wait.
-nonce token_of_earlier_release(waker& timer, const char* run_directory,
-                               const deadline_record& record) noexcept {
-    if (!record.armed_until) return 0;
-    const boot_time now = boot_now();
-    const duration wait = std::min(daemon_exit_timeout, (*record.armed_until - now) / 4);
-    if (!timer.poll_until(now + wait, [&record] { return !lives(record.daemon); })) return 0;
-    predecessor old;
-    if (!old.connect(run_directory)) return 0;
-    const attach request{.grace = record.grace, .data_directory = record.data_directory};
-    const auto answer = old.ask(request, predecessor_answer_timeout);
-    const auto* given = answer_as<handover>(answer);
-    return given != nullptr ? given->token : 0;
 }
 
 }  // namespace
@@ -79,11 +60,6 @@ bool guard::replace_predecessor() noexcept {
         token_ = state->token;
         fire_.set_count(state->fires);
         jumps_.resume(state->jumped_at, state->capped_to);
-    } else {
-        if (const auto used = watchdog_setting_of(process.pid); !used.device.empty())
-            store_watchdog_setting(run_.get(), used);
-        if (const auto record = file_.load(); record && answer_as<refused>(answer) != nullptr)
-            token_ = token_of_earlier_release(waker_, options_.run_directory, *record);
     }
     // Listen first, so that a daemon that loses the predecessor finds this guard.
     if (!connections_.listen(options_.run_directory)) return false;
@@ -104,9 +80,7 @@ bool guard::replace_predecessor() noexcept {
     }
     // A predecessor that survived would fence a healthy primary at its outdated deadline.
     if (!signal_process(process, SIGKILL) && lives(process)) return false;
-    say("took over from guard %d and killed it: %s", process.pid,
-        answer_as<refused>(answer) != nullptr ? "it is from an earlier release"
-                                              : "it did not respond");
+    say("took over from guard %d and killed it: it did not respond", process.pid);
     if (wait_for_lock()) return true;
     // A killed process keeps its lock while one of its threads waits for a hung disk. A third guard
     // that had won the lock would have replaced the socket as well.

@@ -21,10 +21,12 @@ namespace {
 
 using argument_buffer = std::array<char, 4096>;
 
-// Reads a file in the format of /proc/PID/cmdline: arguments that each end in a zero byte.
-watchdog_setting read_watchdog_arguments(int directory, const char* name) noexcept {
+}  // namespace
+
+// The file holds arguments that each end in a zero byte.
+watchdog_setting load_watchdog_setting(int run) noexcept {
     argument_buffer text{};
-    const platform::unique_fd fd(::openat(directory, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
+    const platform::unique_fd fd(::openat(run, watchdog_name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
     const ssize_t size = fd.valid() ? ::read(fd.get(), text.data(), text.size() - 1) : 0;
     watchdog_setting setting;
     std::string_view option;
@@ -36,18 +38,6 @@ watchdog_setting read_watchdog_arguments(int directory, const char* name) noexce
         option = argument;
     }
     return setting;
-}
-
-}  // namespace
-
-watchdog_setting load_watchdog_setting(int run) noexcept {
-    return read_watchdog_arguments(run, watchdog_name);
-}
-
-watchdog_setting watchdog_setting_of(pid_t guard) noexcept {
-    std::array<char, 64> path{};
-    std::snprintf(path.data(), path.size(), "/proc/%d/cmdline", guard);
-    return read_watchdog_arguments(AT_FDCWD, path.data());
 }
 
 void store_watchdog_setting(int run, const watchdog_setting& setting) noexcept {

@@ -20,8 +20,6 @@ struct watchdog_setting {
 // The setting is kept in the run directory for a guard that is started without the option.
 [[nodiscard]] watchdog_setting load_watchdog_setting(int run) noexcept;
 void store_watchdog_setting(int run, const watchdog_setting& setting) noexcept;
-// Guards of earlier releases have the setting on their command line only.
-[[nodiscard]] watchdog_setting watchdog_setting_of(pid_t guard) noexcept;
 
 class watchdog {
 public:

@@ -55,21 +55,11 @@ successor_count count_successors(const maintenance_context& node, const node_set
 task<node_set> find_unsuitable_standbys(const maintenance_context& node) {
     node_set unsuitable;
     const std::vector<standby_seen> standbys = node.server.last().core.standbys;
-    node_set delayed;
-    const api::server_facts_request question;
-    for (const standby_seen& standby : standbys) {
-        const bool reported = co_await node.peers.refresh_status(standby.id, look_limit);
-        const node_status* const status = node.peers.status(standby.id);
-        if (!reported || status == nullptr) continue;
-        unsuitable.insert(standby.id);
-        if (status->takeover) continue;
-        // A release before 0.5 does not report its delay in its status.
-        const auto facts = co_await node.peers.call(standby.id, question, look_limit);
-        if (facts && (facts->apply_delay_ms > 0 || facts->replay_paused))
-            delayed.insert(standby.id);
-    }
+    for (const standby_seen& standby : standbys)
+        if (co_await node.peers.refresh_status(standby.id, look_limit))
+            unsuitable.insert(standby.id);
     for (const node_id id : successors(snapshot_of(node.cluster, node.peers), handover::planned))
-        if (!delayed.contains(id)) unsuitable.erase(id);
+        unsuitable.erase(id);
     co_return unsuitable;
 }
 

@@ -15,7 +15,6 @@
 #include "platform/boottime.hpp"
 #include "services/commit_waits.hpp"
 #include "services/limits.hpp"
-#include "services/releases.hpp"
 #include "services/verdicts.hpp"
 
 namespace repld {
@@ -308,33 +307,12 @@ task<member_reply> undrain_node(const node_services& ctx, const api::undrain_req
     co_return reply;
 }
 
-std::optional<error> require_attributes(const node_services& ctx, const char* feature,
-                                        bool is_stored, bool force) {
-    const auto absent =
-        is_stored && !force ? absent_members::checked_unless_forced : absent_members::ignored;
-    return require_release(ctx.cluster, ctx.peers, {feature, release_id::v0_3, absent});
-}
-
-std::optional<error> check_set_supported(const node_services& ctx,
-                                         const api::node_set_request& request) {
-    const auto change = read_assignments(request.assignments);
-    if (!change) return change.error();
-    const bool restricts = change->no_sync.value_or(false) || change->no_reads.value_or(false);
-    if (!restricts && !change->name && !change->location && !change->priority)
-        return std::nullopt;  // a return to the defaults
-    return require_attributes(ctx, "node set", restricts, request.force);
-}
-
 }  // namespace
 
 void add_attribute_commands(command_table& table, const node_services& services) {
     table.add<api::node_set_request>(set_attributes, services);
     table.add<api::drain_request>(drain_node, services);
     table.add<api::undrain_request>(undrain_node, services);
-    table.before_forwarding<api::node_set_request>(check_set_supported, services);
-    table.before_forwarding<api::drain_request>([services](const api::drain_request& request) {
-        return require_attributes(services, "node drain", true, request.force);
-    });
 }
 
 std::vector<diagnostic> find_disagreements(const config::node_section& file, const member& known) {

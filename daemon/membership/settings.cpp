@@ -2,9 +2,9 @@
 
 #include "api/settings.hpp"
 #include "core/placement.hpp"
+#include "core/release.hpp"
 #include "services/commit_waits.hpp"
 #include "services/limits.hpp"
-#include "services/releases.hpp"
 
 namespace repld {
 
@@ -72,36 +72,28 @@ task<api::reply<api::settings_response>> run_settings(const node_services& node,
     co_return reply;
 }
 
-std::optional<error> check_supported(const cluster_service& cluster, const peer_service& peers,
+// Only the leader judges the members that it has not heard from. The node where the command was
+// typed may have started after they went down.
+std::optional<error> check_supported(const node_services& node,
                                      const api::settings_request& request) {
-    const setting_row row = requested_setting(cluster, request);
+    const setting_row row = requested_setting(node.cluster, request);
     if (row.value == row.default_value) return std::nullopt;
-    return require_release(cluster, peers,
-                           {row.key + " = " + row.value, row.since, absent_members::checked});
-}
-
-// A leader that does not know the setting has already reset it, and would reject its name.
-std::optional<api::settings_response> already_reset(const cluster_service& cluster,
-                                                    const peer_service& peers,
-                                                    const api::settings_request& request) {
-    const setting_row row = requested_setting(cluster, request);
-    const node_status* leader = peers.status(cluster.leader());
-    if (row.since == release_id::v0_1 || row.value != row.default_value || leader == nullptr ||
-        parse_release(leader->version()).value_or(row.since) >= row.since ||
-        find_setting(cluster.state()->settings, row.key).value != row.value)
-        return std::nullopt;
-    return describe_change(request, row.value, row.value);
+    std::map<std::string, std::string> versions;
+    for (const member& m : node.cluster.state()->members) {
+        if (m.id == node.cluster.id() || m.leaving) continue;
+        if (const node_status* last = node.peers.status(m.id))
+            versions[m.name] = last->program_version;
+        else if (node.cluster.leads())
+            versions[m.name] = "";
+    }
+    return check_setting_known(row.key, versions);
 }
 
 }  // namespace
 
 void add_settings_command(command_table& table, const node_services& node) {
-    const cluster_service& cluster = node.cluster;
-    const peer_service& peers = node.peers;
     table.add<api::settings_request>(run_settings, node);
-    table.answer_early<api::settings_request>(already_reset, std::ref(cluster), std::ref(peers));
-    table.before_forwarding<api::settings_request>(check_supported, std::ref(cluster),
-                                                   std::ref(peers));
+    table.before_forwarding<api::settings_request>(check_supported, node);
 }
 
 }  // namespace repld

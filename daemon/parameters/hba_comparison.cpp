@@ -258,7 +258,7 @@ std::vector<api::difference> compare_hba(const api::node_configuration& primary,
         const api::hba_rule* const cause = before == nullptr || rejects ? after : before;
         if (cause == nullptr) return;
         const std::string name = hba_rule_name(*cause);
-        // Release 0.3 named the difference after the rejection in any case.
+        // A user's accept_differences may name it after the rejection instead.
         const bool accepted = is_accepted(primary, standby, "pg_hba.conf", name) ||
                               (after != nullptr && !admits(after) &&
                                is_accepted(primary, standby, "pg_hba.conf", hba_rule_name(*after)));

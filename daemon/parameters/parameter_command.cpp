@@ -53,9 +53,8 @@ task<node_step_reply> answer_parameter_step(const node_services& node,
 }
 
 bool is_unavailable(const node_step_reply& reply) {
-    return !reply &&
-           (!reply.answered || reply.error().code == errc::refused ||
-            reply.error().code == errc::unreachable || reply.error().code == errc::timed_out);
+    return !reply && (!reply.answered || reply.error().code == errc::unreachable ||
+                      reply.error().code == errc::timed_out);
 }
 
 class parameter_change {

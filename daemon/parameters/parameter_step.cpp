@@ -72,7 +72,7 @@ public:
         response_.state = named_parameter(*all, request_.name);
         if (response_.state.type.empty() && request_.name.find('.') == std::string::npos)
             co_return error{
-                errc::refused,
+                errc::configuration,
                 fmt::format(R"(unrecognized configuration parameter "{}")", request_.name)};
         if (request_.what == step::read) co_return response_;
         if (request_.what == step::verify) co_return co_await verify();
@@ -87,14 +87,14 @@ private:
         const auto& section = node_.host.config.postgres;
         const auto allowed = section ? section->allow_parameters : std::vector<std::string>();
         if (server_.settings().standby.contains(name))
-            return error{errc::refused,
+            return error{errc::configuration,
                          fmt::format("{} is managed by repld", name),
                          {},
                          fmt::format("Change postgres.standby.{} in repld.yaml.", name)};
         if (auto refused = refuse_change(response_.state, request_.value, allowed)) return refused;
         if (!response_.state.file.empty() && response_.state.line == 0)
             return error{
-                errc::refused,
+                errc::configuration,
                 fmt::format(R"({} is overridden on the server's command line, recorded in "{}")",
                             name, response_.state.file),
                 {},
@@ -102,7 +102,7 @@ private:
                 "restart it."};
         if (const auto alter = named_parameter(all, "allow_alter_system");
             alter.in_force() == "off")
-            return error{errc::refused,
+            return error{errc::configuration,
                          fmt::format("allow_alter_system is off in {}", parameter_source(alter)),
                          {},
                          "Edit the configuration file on each node instead."};
@@ -125,7 +125,7 @@ private:
             postgres::read_config_errors(json::parse(rows->text(0, "errors"), nullptr, false));
         std::erase_if(errors, [](const postgres::config_error& e) { return !e.blocks_reload; });
         if (!errors.empty())
-            co_return error{errc::refused, "PostgreSQL cannot reload its configuration",
+            co_return error{errc::configuration, "PostgreSQL cannot reload its configuration",
                             postgres::describe(errors), "Fix the configuration file first."};
         const auto entry = co_await stored_entry();
         if (!entry) co_return entry.error();
@@ -142,7 +142,7 @@ private:
         const bool takes_back = !request_.value && !before->empty();
         for (const std::string& obstacle : *after)
             if (!takes_back && std::find(before->begin(), before->end(), obstacle) == before->end())
-                co_return error{errc::refused,
+                co_return error{errc::configuration,
                                 fmt::format("PostgreSQL would not work with this value: {}",
                                             without_file_verdict(obstacle)),
                                 "Nothing was changed."};
@@ -229,12 +229,7 @@ task<step_reply> run_parameter_step(node_services node, api::parameter_step_requ
         co_return error{errc::unreachable, "PostgreSQL is not accepting repld's connections",
                         session.error().detail};
     parameter_step step(node, node.server->instance(), request, **session);
-    step_reply reply = co_await step.run();
-    if (reply || reply.error().code != errc::refused) co_return reply;
-    // Release 0.3 takes errc::refused for "too old".
-    error failure = reply.error();
-    failure.code = errc::configuration;
-    co_return failure;
+    co_return co_await step.run();
 }
 
 std::string parameter_source(const api::parameter_state& parameter) {

@@ -59,8 +59,7 @@ task<std::vector<api::pooler_address>> ask_for_poolers(peer_service& peers, node
     if (reply) co_return reply->poolers;
     std::vector<api::pooler_address> unknown;
     if (const node_status* last = peers.status(id); last != nullptr && !last->poolers.empty())
-        unknown.push_back({.node = std::move(name),
-                           .unusable = "its repld is unreachable or runs an older release"});
+        unknown.push_back({.node = std::move(name), .unusable = "its repld is unreachable"});
     co_return unknown;
 }
 

@@ -13,8 +13,8 @@ node_hooks node_daemon::hooks() {
     node_hooks h(ending_);
     h.core_changed = [this](const node_view& now) { core_changed(now); };
     h.on_message = [this](node_id from, const json& body) { on_peer_message(from, body); };
-    h.on_link = [this](node_id to, const net::hello& remote) {
-        node_.statuses.on_link(to, remote);
+    h.on_link = [this](node_id to, const net::hello&) {
+        node_.statuses.on_link(to);
         node_.peers.share_addresses();
     };
     h.cannot_follow = [this] { return node_.trials.refusing(); };

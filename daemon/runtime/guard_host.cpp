@@ -153,7 +153,7 @@ void guard_host::order(const guard_order& o) {
         async::spawn(executor_, store_margin());
 }
 
-// In a file, because a guard of an earlier release rejects an order with another field.
+// In a file, because a running guard rejects an order with another field.
 task<void> guard_host::store_margin() {
     if (std::exchange(storing_margin_, true)) co_return;
     for (duration stored{}; stored != margin_ && !stopped_;) {

@@ -25,18 +25,6 @@ namespace repld {
 
 namespace {
 
-result<config::host_config> load_checked(const std::filesystem::path& file,
-                                         const config::conninfo_check& check) {
-    auto loaded = config::load(file, check);
-    if (!loaded || !loaded->postgres || !loaded->postgres->bin_directory.empty()) return loaded;
-    const char* path = std::getenv("PATH");
-    auto found =
-        config::find_bin_directory(loaded->postgres->data_directory, path == nullptr ? "" : path);
-    if (!found) return found.error();
-    loaded->postgres->bin_directory = *found;
-    return loaded;
-}
-
 bool holds_state(const std::filesystem::path& directory) {
     std::error_code ignored;
     return std::filesystem::exists(directory / "register.json", ignored);
@@ -94,7 +82,14 @@ std::optional<error> why_not_meant(const config::host_config& now, const config:
 }  // namespace
 
 result<config::host_config> load_config(const std::filesystem::path& file) {
-    return load_checked(file, postgres::check_conninfo);
+    auto loaded = config::load(file, postgres::check_conninfo);
+    if (!loaded || !loaded->postgres || !loaded->postgres->bin_directory.empty()) return loaded;
+    const char* path = std::getenv("PATH");
+    auto found =
+        config::find_bin_directory(loaded->postgres->data_directory, path == nullptr ? "" : path);
+    if (!found) return found.error();
+    loaded->postgres->bin_directory = *found;
+    return loaded;
 }
 
 std::optional<durable_state> member_state(const config::host_config& c) {
@@ -108,10 +103,6 @@ std::optional<durable_state> member_state(const config::host_config& c) {
 result<start_config> load_start_config(const std::filesystem::path& file) {
     auto loaded = load_config(file);
     auto kept = config::find_kept(file, postgres::check_conninfo);
-    // The first release kept no copy, and checked only the syntax. Its members must still start.
-    if (!loaded && !kept)
-        if (auto tolerated = load_checked(file, postgres::check_conninfo_syntax))
-            kept = std::move(*tolerated);
     const auto own = kept ? member_state(*kept) : std::nullopt;
     std::optional<error> wrong;
     if (!loaded)
@@ -223,7 +214,8 @@ bool is_member(const config::host_config& c) {
 
 result<void> load_secrets(host_secrets& secrets, const config::host_config& c,
                           logging::logger& log) {
-    // Earlier releases gave a witness the replication password, which it never uses.
+    // A witness never uses the replication password, but may have stored it under an earlier
+    // release.
     std::error_code ignored;
     if (c.node.role == config::node_role::witness)
         std::filesystem::remove(c.paths.state / "pgpass", ignored);

@@ -5,9 +5,9 @@
 #include <algorithm>
 
 #include "config/endpoint.hpp"
+#include "core/release.hpp"
 #include "fence_command.hpp"
 #include "halt_point.hpp"
-#include "operations/join/admission.hpp"
 #include "platform/host.hpp"
 #include "protocol/message_codec.hpp"
 
@@ -23,7 +23,7 @@ constexpr duration shared_memory_rest = std::chrono::minutes(10);
 constexpr duration shared_sleep_max = std::chrono::seconds(5);
 // Standbys and the witness have little to say to each other, and pings after 1.2 s would be most of
 // what the process sends and reads.
-constexpr int shared_quiet_seconds = 60;
+constexpr std::uint16_t shared_quiet_seconds = 60;
 
 logging::level level_of(net::log_level l) {
     switch (l) {
@@ -240,10 +240,13 @@ result<void> local_node::admit(const net::hello& caller, const net::link_origin&
         return error{errc::refused, "system identifier mismatch",
                      fmt::format("This cluster has {}, but the caller has {}.", d.system_identifier,
                                  caller.system_identifier)};
-    if (auto old = why_too_old(state(), caller.knows_upgrades, caller.knows_placement))
-        return std::move(*old);
     const cluster_state* s = state();
     if (s == nullptr) return {};  // about to be told the members
+    for (const setting_row& row : list_settings(s->settings))
+        if (row.value != row.default_value)
+            if (auto why =
+                    check_setting_known(row.key, {{caller.node_name, caller.program_version}}))
+                return std::move(*why);
     const member* m = s->find(caller.node);
     const auto is_caller = [&](const member& gone) { return gone.identity == caller.identity; };
     const bool lost =

@@ -5,7 +5,6 @@
 #include "config/endpoint.hpp"
 #include "runtime/local_node.hpp"
 #include "services/limits.hpp"
-#include "services/releases.hpp"
 #include "services/reporting.hpp"
 #include "status/status_exchange.hpp"
 
@@ -88,9 +87,7 @@ public:
                 farthest = std::max(farthest, speeds.round_trip(m.id));
         limit += 2 * speeds.round_trip(to) + 12 * farthest +
                  (limit >= commit_limit ? speeds.for_any_vote() : duration::zero());
-        auto reply = co_await node_.mesh.call(to, std::move(request), limit, std::move(progress));
-        if (!reply) co_return reply;
-        co_return explain_if_too_old(std::move(*reply), quoted_name(node_.state(), to), status(to));
+        co_return co_await node_.mesh.call(to, std::move(request), limit, std::move(progress));
     }
     task<json> ask_leader(std::string command, json args, net::progress_sink progress,
                           duration limit) override {

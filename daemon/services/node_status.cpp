@@ -19,7 +19,6 @@ json encode(const node_status& s) {
 std::optional<node_status> decode_status(const json& body) {
     auto decoded = api::decode<node_status>(body);
     if (!decoded) return std::nullopt;
-    decoded->since_0_2 = decoded->program_version == "0.1.0" && body.contains("few_rounds");
     return std::move(*decoded);
 }
 

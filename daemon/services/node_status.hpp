@@ -65,17 +65,16 @@ struct node_status {
     term_number term = 0;
     node_id leader = 0;
     int server_version = 0;
-    std::string program_version;  // as announced; see version()
-    std::string program_commit;   // empty before 0.4
-    bool since_0_2 = false;       // set by decode_status()
+    std::string program_version;
+    std::string program_commit;
     // The problem of its guard; "off": switched off; empty: none, or a witness.
     std::string guard;
     // The history files up to this timeline's are in the archive, as far as it knows; 0: unknown.
     timeline_id archived_history = 0;
-    std::optional<api::archive_status> archive;  // nothing: archiving is off, or an older release
+    std::optional<api::archive_status> archive;  // nothing: archiving is off
     std::vector<diagnostic> troubles;            // problems there that an operator has to solve
-    std::vector<diagnostic> notices;  // apart, because releases up to 0.5 would count them
-    // The fingerprint of the certificate that it shows; empty: none, or an earlier version.
+    std::vector<diagnostic> notices;
+    // The fingerprint of the certificate that it shows; empty: none.
     std::string certificate;
     std::int64_t certificate_begin = 0;  // in seconds since 1970
     bool few_rounds = false;             // node_config::wants_few_rounds
@@ -85,15 +84,15 @@ struct node_status {
     double replay_delay_seconds = 0;  // recovery_min_apply_delay
     bool replay_held = false;       // as configured: by that delay, or by a query within its limit
     std::string server_started_at;  // tells its server from the others; empty: not known
-    // Why it reads the archive without the gate; empty: it does not. Nothing: an older release.
+    // Why it reads the archive without the gate; empty: it does not. Nothing: not observed yet.
     std::optional<std::string> unprotected;
-    std::optional<readiness> ready;   // nothing: an older release
+    readiness ready;
     std::string configuration_stamp;  // changes with the configuration of its server
     std::string why_fitness_unknown;
     std::set<node_id> cannot_follow;    // the nodes whose servers refuse it as a standby
-    std::optional<std::string> advice;  // advise_repair(); nothing: an older release, or streaming
+    std::string advice;                 // advise_repair()
     std::optional<api::action> repair;  // the command in that advice
-    // verdicts.hpp. Nothing: it does not apply to this role, or an older release.
+    // verdicts.hpp. Nothing: it does not apply to this role.
     std::optional<api::obstacles> commits;
     std::optional<api::obstacles> takeover;
     // The next members are those of the leader.
@@ -122,15 +121,9 @@ struct node_status {
     static constexpr const char* fenced = "fenced";
     static constexpr const char* guard_off = "off";
     static constexpr const char* poolers_abort = "abort";
-    // Releases 0.1 to 0.3 all announce "0.1.0", and differ in what else they report.
-    [[nodiscard]] std::string version() const {
-        if (program_version != "0.1.0") return program_version;
-        if (ready) return "0.3.0";
-        return since_0_2 ? "0.2.0" : program_version;
-    }
     // With the commit, for people.
     [[nodiscard]] std::string build() const {
-        return program_commit.empty() ? version() : version() + " (commit " + program_commit + ")";
+        return program_version + " (commit " + program_commit + ")";
     }
     [[nodiscard]] bool is_running() const { return state == running; }
     // PostgreSQL starts no WAL receiver until it has replayed the WAL that it has.
@@ -138,12 +131,11 @@ struct node_status {
         return replay_delay_seconds > 0 && replay_held && !streaming && is_running();
     }
     [[nodiscard]] bool is_witness() const { return role == member_role::witness; }
-    [[nodiscard]] fitness fit() const { return ready ? ready->fit : fitness::unknown; }
+    [[nodiscard]] fitness fit() const { return ready.fit; }
     [[nodiscard]] bool is_unfit() const { return fit() == fitness::unfit; }
     [[nodiscard]] bool guard_disabled() const { return guard == guard_off; }
     [[nodiscard]] bool guard_failed() const { return !guard.empty() && !guard_disabled(); }
 
-    // The required fields were in the first release.
     void fields(auto& field) {
         field.required("id", id);
         field.required("role", role);
@@ -181,13 +173,13 @@ struct node_status {
         field.if_set("shutting_down", shutting_down);
         field.if_set("waiting", waiting);
         field.if_set("replay_paused", replay_paused);
-        field.if_set("readiness", ready);
+        field("readiness", ready);
         field.if_set("configuration_stamp", configuration_stamp);
         field.if_set("why_fitness_unknown", why_fitness_unknown);
         field.if_set("cannot_follow", cannot_follow);
         field.if_set("archive", archive);
         field.if_set("unprotected", unprotected);
-        field.if_set("advice", advice);
+        field("advice", advice);
         field.if_set("commit_obstacles", commits);
         field.if_set("takeover_obstacles", takeover);
         API_FIELDS_IF_SET(notices, replay_delay_seconds, replay_held, server_started_at, repair,

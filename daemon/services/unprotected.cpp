@@ -10,9 +10,7 @@ std::map<node_id, std::string> unprotected_members(const cluster_state& state,
     for (const member& m : state.members) {
         const node_status* const status = peers.status(m.id);
         if (m.role != node_role::data || status == nullptr) continue;
-        const bool archives = status->archive || status->archived_history > 1;
-        const std::string why =
-            status->unprotected.value_or(archives ? "its release has no archive gate" : "");
+        const std::string why = status->unprotected.value_or("");
         if (!why.empty())
             found[m.id] = "unprotected against a failing, hanging or damaged archive: " + why;
     }

@@ -9,7 +9,7 @@
 
 namespace repld {
 
-// With a sentence for each. An older release counts only if it reports an archive.
+// With a sentence for each.
 [[nodiscard]] std::map<node_id, std::string> unprotected_members(const cluster_state& state,
                                                                  const peer_service& peers);
 // False also if that is unknown of some member.

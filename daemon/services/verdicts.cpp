@@ -219,7 +219,7 @@ api::obstacles why_no_takeover(const verdict_facts& facts) {
     if (facts.status.guard_failed()) all.push_back(guard_obstacle(facts.status));
     if (seen.fault == error_kind::data_damaged)
         all.push_back({obstacle_cause::damaged, "its data is damaged", "configuration",
-                       facts.status.advice.value_or(""), false, facts.status.repair});
+                       facts.status.advice, false, facts.status.repair});
     if (const diagnostic* disk = full_disk_of(facts.status))
         all.push_back({obstacle_cause::disk_full, disk->text, disk->check, disk->hint});
     // The rarer rules of the election.

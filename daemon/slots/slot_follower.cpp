@@ -9,7 +9,6 @@
 #include "core/upstream.hpp"
 #include "protocol/base64.hpp"
 #include "services/limits.hpp"
-#include "services/releases.hpp"
 #include "slots/slot_outcome.hpp"
 #include "slots/slot_reports.hpp"
 
@@ -186,7 +185,6 @@ api::sync_slots_response slot_follower::response(node_id to) const {
                                    copies_.report->wal_end.end != staged_wal_end_ &&
                                    platform::boot_now() - staged_at_ >= restage_interval;
     if (outdated || may_lack_mappings) answer.wants_files = std::move(names);
-    adapt_to_release(answer, release_of_caller(peers_, to));
     return answer;
 }
 

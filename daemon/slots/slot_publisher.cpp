@@ -11,7 +11,6 @@
 #include "postgres/datadir/slot_files.hpp"
 #include "protocol/base64.hpp"
 #include "services/limits.hpp"
-#include "services/releases.hpp"
 #include "slots/slot_reports.hpp"
 
 namespace repld {
@@ -360,9 +359,7 @@ task<void> slot_publisher::send(node_id id, api::sync_slots_request request) {
     }
     if (peer.answer.wants_snapshot || !peer.answer.wants_files.empty())
         changed_at_ = peer.answered_at;
-    // An older daemon does not know the request.
-    if (!answer && answer.answered && answer.error().code == errc::usage) peer.answer.idle = true;
-    peer.dropped = answer || peer.answer.idle ? std::move(request.dropped) : slot_names{};
+    peer.dropped = answer ? std::move(request.dropped) : slot_names{};
     for (const std::string& name : peer.answer.not_dropped) peer.dropped.erase(name);
     changes_.notify();
 }
@@ -509,7 +506,6 @@ task<result<api::slots_response>> slot_publisher::list(api::slots_request reques
                         "See \"replctl cluster show\"."};
     api::slots_response answer{host_.config.node.name, cluster_.state()->settings.slot_failover,
                                status(), store_.record().at_risk};
-    adapt_to_release(answer, release_of_caller(peers_, from));
     co_return answer;
 }
 

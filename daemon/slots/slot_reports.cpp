@@ -86,10 +86,6 @@ std::optional<api::action> action_for(copy_state state) {
     }
 }
 
-bool is_known_to(release_id reader, copy_state state) {
-    return reader >= release_id::v0_4 || state <= copy_state::invalidated;
-}
-
 bool resolves_in_switchover(copy_state state) {
     return is_transient(state) || state == copy_state::restart_required;
 }
@@ -112,24 +108,6 @@ void describe_held_copy(api::slot_copy& copy, const std::string& original) {
         R"(Its consumer is locked out. Check its position, as the warning about slot "{0}" says, )"
         R"(and run "replctl cluster slots --acknowledge {0}".)",
         original);
-}
-
-void adapt_to_release(api::sync_slots_response& answer, release_id reader) {
-    std::set<std::string> reasons;
-    if (!answer.failure.empty()) reasons.insert(answer.failure);
-    for (auto& [name, state] : answer.copies) {
-        if (is_known_to(reader, state)) continue;
-        reasons.insert(explain_copy(state, "").first);
-        state = copy_state::failed;
-    }
-    // The answer has one reason for all slots.
-    answer.failure = fmt::to_string(fmt::join(reasons, ", or "));
-}
-
-void adapt_to_release(api::slots_response& answer, release_id reader) {
-    for (api::slot_status& slot : answer.slots)
-        for (api::slot_copy& copy : slot.standbys)
-            if (!is_known_to(reader, copy.state)) copy.state = copy_state::failed;
 }
 
 bool is_transient(copy_state state) {

@@ -15,10 +15,6 @@ inline constexpr const char* invalid_slot_hint =
 // For the copy of a held slot, which no consumer can advance.
 void describe_held_copy(api::slot_copy& copy, const std::string& original);
 
-// Replace each state that the reader does not know with `failed` and its explanation.
-void adapt_to_release(api::sync_slots_response& answer, release_id reader);
-void adapt_to_release(api::slots_response& answer, release_id reader);
-
 // It resolves without an operator, provided that the consumer reads.
 [[nodiscard]] bool is_transient(api::copy_state state);
 

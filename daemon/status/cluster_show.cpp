@@ -112,7 +112,7 @@ api::member_report describe_member(const cluster_picture& c, const member& m) {
     // Earlier versions put the password of a client key into the agreed value.
     if (!m.conninfo.empty()) line.conninfo = logging::redact(m.conninfo);
     line.address = m.address;
-    line.repld_version = s.version();
+    line.repld_version = s.program_version;
     line.repld_commit = s.program_commit;
     line.postgres_version = s.server_version;
     if (!line.reachable) return line;
@@ -192,21 +192,11 @@ bool is_left_stopped(const cluster_picture& c, const node_status& s) {
     return c.state.paused && c.state.paused->work == 0 && s.state == node_status::stopped;
 }
 
-// An older peer has its advice only in the reason.
-std::string advice_of(const std::string& node, const node_status& s) {
-    if (s.advice) return *s.advice;
-    const auto at = s.reason.find("\"replctl ");  // older peer
-    if (at == std::string::npos) return {};
-    return fmt::format("Run {}\" on \"{}\".", s.reason.substr(at, s.reason.find('"', at + 1) - at),
-                       node);
-}
-
 void warn_of_replication(const cluster_picture& c, const member& m, const node_status& s,
                          warning_list& warnings) {
     const node_id upstream = c.state.find(s.upstream) != nullptr ? s.upstream : c.view.leader;
     const std::string why = s.reason.empty() ? "" : ": " + s.reason;
-    diagnostic w{
-        .hint = advice_of(m.name, s), .check = "streaming", .action = s.repair, .node = m.name};
+    diagnostic w{.hint = s.advice, .check = "streaming", .action = s.repair, .node = m.name};
     if (s.state == node_status::fenced) {
         w.check = "lease";
         w.text = fmt::format("former primary \"{}\" is fenced and read-only{}", m.name, why);
@@ -266,7 +256,6 @@ void warn_of_member(const cluster_picture& c, const member& m, warning_list& war
             each.text = fmt::format("node \"{}\": {}", m.name, each.text);
             each.peer = each.check == "daemon" ? m.name : upstream;
             if (each.check.empty()) each.check = "configuration";
-            if (each.check == "attributes") each.severity = severity_level::warning;  // older peer
             warnings.push_back(std::move(each));
         }
     // A "no" is among the troubles.
@@ -318,7 +307,7 @@ diagnostic warn_no_majority(const cluster_picture& c, std::size_t reached) {
 
 void warn_of_commits(const std::string& name, const node_status& primary, warning_list& warnings) {
     api::obstacles all = primary.commits.value_or(api::obstacles());
-    // It runs an older release, or this node has yet to hear of its election.
+    // This node has yet to hear of its election.
     if (!primary.commits && (!primary.writable || !primary.is_running()))
         all.push_back({.check = "lease", .hint = explain_hint});
     for (const api::obstacle& each : all) {
@@ -345,10 +334,7 @@ void warn_of_commits(const std::string& name, const node_status& primary, warnin
 // For the obstacles that have no warning of their own.
 void note_verdicts(const api::member_report& node, std::vector<std::string>& notes) {
     using enum api::obstacle_cause;
-    if (node.streaming != true) return;
-    if (!node.takeover_obstacles)
-        return notes.push_back(fmt::format(
-            R"(it is unknown whether "{}" can take over: it runs an older release)", node.name));
+    if (node.streaming != true || !node.takeover_obstacles) return;
     for (const api::obstacle& each : *node.takeover_obstacles)
         if (each.cause == priority || each.cause == held_back || each.cause == lag ||
             each.cause == other || (each.cause == needs_restart && !each.partial))
@@ -427,23 +413,15 @@ void warn_of_placement(const cluster_picture& c, api::cluster_report& report) {
 
 void warn_of_mixed_versions(const cluster_picture& c, api::cluster_report& report) {
     std::map<std::string, node_set> by_build;
-    std::optional<release_id> oldest;
     for (const member& m : c.state.members) {
         const node_status& s = c.board.last(m.id);
         if (!s.program_version.empty()) by_build[s.build()].insert(m.id);
-        if (const auto runs = parse_release(s.version()); runs && (!oldest || runs < oldest))
-            oldest = runs;
     }
     if (by_build.size() < 2) return;
     std::vector<std::string> sentences;
     sentences.reserve(by_build.size());
     for (const auto& [build, ids] : by_build)
         sentences.push_back(fmt::format("Version {}: {}.", build, quoted_names(c.state, ids)));
-    for (const setting_row& row : list_settings(c.state.settings))
-        if (oldest && row.since > *oldest && row.value != row.default_value)
-            sentences.push_back(
-                fmt::format("A member before {} ignores {} = {}, and resets it as the primary.",
-                            to_string(row.since), row.key, row.value));
     report.warnings.push_back({.text = "the members run different versions of repld",
                                .hint = "Install the same version of repld on every member.",
                                .check = "repld versions",

@@ -26,10 +26,9 @@ severity_level judge_absence(const cluster_snapshot& now, const node_status& pri
     if (m.no_sync) return is_candidate ? severity_level::critical : severity_level::notice;
     const auto planned = std::ranges::find(primary.planned, m.id, &planned_absence::node);
     const bool is_planned = planned != primary.planned.end();
-    const bool stalled =
-        primary.ready && std::ranges::any_of(primary.ready->lag, [&m](const standby_lag& each) {
-            return each.id == m.id && each.stalled;
-        });
+    const bool stalled = std::ranges::any_of(primary.ready.lag, [&m](const standby_lag& each) {
+        return each.id == m.id && each.stalled;
+    });
     const bool catches_up = status != nullptr && status->streaming && !stalled;
     if (!is_planned && !catches_up) return severity_level::critical;
     if (is_planned && !is_candidate) return severity_level::notice;
@@ -88,12 +87,9 @@ result<void> judge_gaps(const cluster_state& state, const server_observation& se
                     "restore incompletely, without an error, from the WAL that \"{}\" streams",
                     after, before->timeline, after, receiver->application_name),
         "",
-        fmt::format("{} a new base backup, then run \"replctl cluster settings gap_acknowledged "
+        fmt::format("Take a new base backup, then run \"replctl cluster settings gap_acknowledged "
                     "{}\". To restore an older one, set recovery_target_timeline to the number of "
                     "the newest timeline, currently {}.",
-                    state.consecutive.size() < state.members.size()
-                        ? "Upgrade repld on all members, take"
-                        : "Take",
                     after, seen.position->timeline)};
 }
 

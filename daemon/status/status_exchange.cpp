@@ -263,7 +263,7 @@ void status_exchange::add_repair(const node_view& v, node_status& s) const {
         t.hint += (t.hint.empty() ? "" : " ") + advice;
         t.action = s.repair;
     }
-    if (!s.streaming || !advice.empty()) s.advice = std::move(advice);
+    s.advice = std::move(advice);
 }
 
 void status_exchange::add_verdicts(const node_view& v, node_status& s) const {
@@ -283,7 +283,7 @@ void status_exchange::add_verdicts(const node_view& v, node_status& s) const {
     s.continues_alone = required_standbys(state) > 0 && confirming_standbys(state, facts.seen) == 0;
     if (auto degraded = judge_synchronous(snapshot_of(cluster_, peers_, &s), s, facts.seen))
         (degraded->is_problem() ? s.troubles : s.notices).push_back(std::move(*degraded));
-    // As a trouble it also reaches older peers and repld.status. Commits wait briefly all the time.
+    // As a trouble it also reaches repld.status. Commits wait briefly all the time.
     const bool persists = blocked_since_ && now - *blocked_since_ >= health_monitor::grace;
     for (const api::obstacle& each : *s.commits) {
         using enum api::obstacle_cause;
@@ -368,10 +368,8 @@ void status_exchange::announce_shutdown(bool stopping) {
     publish();
 }
 
-void status_exchange::on_link(node_id to, const net::hello& remote) {
-    rounds_.met(to, remote.asks_for_status);
+void status_exchange::on_link(node_id to) {
     if (!host_.stopped() && cluster_.find(to) != nullptr) peers_.send(to, message_of(own()));
-    if (!remote.asks_for_status) round_timer_.cancel();  // the pause may be too long for it
 }
 
 void status_exchange::receive(node_id from, const json& body) {

@@ -47,7 +47,7 @@ public:
     // R21: whether the status says that commits need not wait for this server.
     void announce_shutdown(bool stopping);
 
-    void on_link(node_id to, const net::hello& remote);
+    void on_link(node_id to);
     void receive(node_id from, const json& message);
     // See peer_service::refresh_status() and refresh_statuses().
     task<bool> refresh(node_id of, duration limit);

@@ -19,24 +19,16 @@ node_status without_figures(node_status s) {
     s.lease_left_ms = 0;
     s.paused_ms = 0;
     if (s.archive) s.archive = {.advancing = s.archive->advancing, .verdict = s.archive->verdict};
-    if (s.ready) s.ready = s.ready->without_figures();
+    s.ready = s.ready.without_figures();
     return s;
 }
 
-// Precondition: `to` asks for a status that has grown old.
 bool uses_figures(const member& to, const node_status& own) {
     if (to.role == node_role::witness || own.is_witness()) return false;
     return own.leads || to.id == own.leader;
 }
 
 }  // namespace
-
-void status_rounds::met(node_id other, bool asks) {
-    if (asks)
-        expecting_.erase(other);
-    else
-        expecting_.insert(other);
-}
 
 void status_rounds::told_all(const node_status& own, boot_time now) {
     told_ = without_figures(own);
@@ -50,17 +42,15 @@ std::vector<node_id> status_rounds::due(const node_status& own, const cluster_st
     const bool data = !own.is_witness() && has_rested(now - told_data_at_, status_rest);
     std::vector<node_id> ids;
     for (const member& m : known.members)
-        if (m.id != own.id && (all || (data && m.role == node_role::data) ||
-                               expecting_.contains(m.id) || uses_figures(m, own)))
+        if (m.id != own.id && (all || (data && m.role == node_role::data) || uses_figures(m, own)))
             ids.push_back(m.id);
     if (data) told_data_at_ = now;
     if (all) told_all(own, now);
     return ids;
 }
 
-duration status_rounds::pause(duration interval, bool crowded) const {
-    if (!crowded) return interval;
-    return expecting_.empty() ? std::max(2 * interval, status_rest) : 2 * interval;
+duration status_rounds::pause(duration interval, bool crowded) {
+    return crowded ? std::max(2 * interval, status_rest) : interval;
 }
 
 }  // namespace repld

@@ -8,7 +8,6 @@
 // read.
 #pragma once
 
-#include <set>
 #include <vector>
 
 #include "core/cluster_state.hpp"
@@ -24,22 +23,18 @@ inline constexpr duration witness_status_rest = std::chrono::minutes(2);
 
 class status_rounds {
 public:
-    // The link to a member's process has come up. `asks`: net::hello::asks_for_status. One that
-    // does not ask takes a node for silent that says nothing for three intervals.
-    void met(node_id other, bool asks);
     // From now on they count as told.
     [[nodiscard]] std::vector<node_id> due(const node_status& own, const cluster_state& known,
                                            boot_time now);
     // Every member has been told.
     void told_all(const node_status& own, boot_time now);
     // Until the next round. `crowded`: the process has other nodes, whose rounds cost as much.
-    [[nodiscard]] duration pause(duration interval, bool crowded) const;
+    [[nodiscard]] static duration pause(duration interval, bool crowded);
 
 private:
-    std::set<node_id> expecting_;  // members that do not ask
-    node_status told_;             // without the figures that never rest
-    boot_time told_at_{};          // to every member
-    boot_time told_data_at_{};     // between data nodes
+    node_status told_;          // without the figures that never rest
+    boot_time told_at_{};       // to every member
+    boot_time told_data_at_{};  // between data nodes
 };
 
 }  // namespace repld

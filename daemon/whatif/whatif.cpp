@@ -27,17 +27,6 @@ node_set linked_members(const peer_service& peers) {
     return linked;
 }
 
-// An older release reports only the state of its server.
-readiness readiness_of_outdated(const node_status& status) {
-    readiness ready;
-    if (status.is_witness()) return ready;
-    if (status.is_running() && status.receive.valid())
-        ready.position = wal_position{status.timeline, status.receive};
-    ready.streams_from = status.streaming ? status.upstream : 0;
-    ready.is_primary = status.leads && status.writable;
-    return ready;
-}
-
 forecast_input collect_input(const cluster_service& cluster, const peer_service& peers,
                              const node_set& reachable) {
     const std::optional<accepted_value>& accepted = cluster.durable().accepted;
@@ -47,8 +36,7 @@ forecast_input collect_input(const cluster_service& cluster, const peer_service&
     for (const member& m : input.current.value.members) {
         const node_status* status = m.id == own.id ? &own : peers.status(m.id);
         if (status == nullptr || (m.id != own.id && !reachable.contains(m.id))) continue;
-        readiness ready = status->ready ? *status->ready : readiness_of_outdated(*status);
-        if (!status->ready && !status->is_witness()) input.outdated.insert(m.id);
+        readiness ready = status->ready;
         if (const auto defect = defect_of(*status);
             defect && defect->cause != api::obstacle_cause::disk_full && ready.ineligible.empty())
             ready.ineligible = defect->text;

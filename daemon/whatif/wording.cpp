@@ -234,12 +234,6 @@ void row_writer::explain_obstacle() {
             detail(fmt::format(
                 "The daemons of {} cannot reach each other, or one is slow to respond.", involved));
             return suggest("Run \"replctl cluster matrix\" to see the failing connections.");
-        case loss_obstacle::outdated_release:
-            detail(
-                fmt::format("{} runs an older release of repld, which does not report whether "
-                            "it is eligible.",
-                            involved));
-            return suggest(fmt::format("Upgrade repld on {}.", involved));
         case loss_obstacle::catch_up:
             detail(
                 fmt::format("{} would first have to fetch WAL from {}, which cannot be promoted "
@@ -340,7 +334,6 @@ bool is_cause_of(const cluster_state& state, const diagnostic& found, const api:
         case loss_obstacle::synchronous_set:
         case loss_obstacle::too_few_standbys:
             return is_any({"synchronous"}) || (standby_fails && node->may_be_synchronous());
-        case loss_obstacle::outdated_release: break;
     }
     return false;
 }

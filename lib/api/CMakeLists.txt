@@ -1,2 +1,2 @@
 repld_library(repld_api)
-target_link_libraries(repld_api PUBLIC repld_core repld_protocol repld_options PRIVATE repld_net)
+target_link_libraries(repld_api PUBLIC repld_core repld_protocol repld_options)

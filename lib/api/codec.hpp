@@ -9,6 +9,7 @@
 #include <stdexcept>
 #include <string>
 #include <type_traits>
+#include <utility>
 #include <vector>
 
 #include <nlohmann/json.hpp>
@@ -142,6 +143,11 @@ struct wire {
             value.fields(reader);
             return value;
         } else {
+            if constexpr (std::is_integral_v<T> && !std::is_same_v<T, bool>)
+                if (from.is_number_unsigned()
+                        ? !std::in_range<T>(from.get<std::uint64_t>())
+                        : from.is_number_integer() && !std::in_range<T>(from.get<std::int64_t>()))
+                    throw std::out_of_range("number " + from.dump() + " is out of range");
             return from.get<T>();
         }
     }

@@ -11,7 +11,6 @@
 
 #include "api/fields.hpp"
 #include "core/error.hpp"
-#include "core/release.hpp"
 #include "core/time.hpp"
 
 namespace repld::api {
@@ -51,8 +50,6 @@ struct command_spec {
     duration limit = std::chrono::seconds(15);
     // True: answered even before the daemon has first checked its server.
     bool immediate = false;
-    // Refused while a reachable member runs an earlier release.
-    release_id since = release_id::v0_1;
 
     [[nodiscard]] constexpr bool allows(unsigned one) const { return (callers & one) != 0; }
 };

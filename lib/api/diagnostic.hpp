@@ -83,9 +83,8 @@ struct diagnostic {
         if (!check.empty()) field("node", node);
         API_FIELDS(text, hint, severity);
         API_FIELDS_IF_SET(detail, action);
-        bool advisory = !is_problem();  // all that releases up to 0.5 know of the severity
+        bool advisory = !is_problem();  // only written
         API_FIELDS_IF_SET(advisory);
-        if (advisory && is_problem()) severity = severity_level::warning;
     }
 };
 

@@ -25,8 +25,7 @@ struct dissolve_options {
 };
 
 struct dissolve_request : dissolve_options {
-    static constexpr command_spec command{
-        .name = "cluster dissolve", .needs = condition::led, .since = release_id::v0_4};
+    static constexpr command_spec command{.name = "cluster dissolve", .needs = condition::led};
 };
 
 // The leader's part.
@@ -49,8 +48,7 @@ struct dissolve_node_request {
 
 // From an operator: on every data node. From a member: on the receiver.
 struct finish_import_request {
-    static constexpr command_spec command{
-        .name = "import finish", .callers = caller::cluster, .since = release_id::v0_4};
+    static constexpr command_spec command{.name = "import finish", .callers = caller::cluster};
     using response = steps_response;
 
     bool dry_run = false;

@@ -1,5 +1,5 @@
 // `doctor`, `node check`, `cluster matrix` and `cluster crosscheck`, and the reports that the nodes
-// send each other for them. An older daemon omits newer facts, which means "not known".
+// send each other for them.
 #pragma once
 
 #include "api/diagnostic.hpp"
@@ -291,12 +291,8 @@ struct doctor_finding : diagnostic {
         field("hint", hint);
         field.if_set("detail", detail);
         field.if_set("action", action);
-        // Releases up to 0.5 send only the verdict.
-        doctor_verdict sent = verdict();
-        field("verdict", sent);
-        constexpr std::array levels{severity_level::ok, severity_level::warning,
-                                    severity_level::critical, severity_level::unknown};
-        if (sent != verdict()) severity = levels.at(static_cast<std::size_t>(sent));
+        doctor_verdict written = verdict();
+        field("verdict", written);
         field("severity", severity);
     }
 };

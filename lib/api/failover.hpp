@@ -41,7 +41,7 @@ struct failover_summary {
     std::optional<double> loss_window_seconds{};
     // The outage, once it has ended.
     std::optional<double> commit_outage_seconds{};
-    // Its part until the promotion. Releases up to 0.6 send that as `outage_seconds`.
+    // Its part until the promotion. The previous release sends that as `outage_seconds`.
     std::optional<double> promotion_seconds{};
     // As of the answer.
     double age_seconds = 0;
@@ -103,7 +103,7 @@ struct node_explanation {
     std::string why_not_candidate{};
     std::string why_not_writable{};      // only from the leader
     std::vector<std::string> details{};  // ballots and promises, for --verbose
-    // Only between daemons: a node_report, as lib/protocol encodes it. An older daemon has none.
+    // Only between daemons: a node_report, as lib/protocol encodes it.
     std::optional<json> report{};
     std::vector<node_id> election_awaits{};
 

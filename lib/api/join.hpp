@@ -5,6 +5,7 @@
 #include "api/rejoin.hpp"
 #include "api/sync.hpp"
 #include "core/cluster_state.hpp"
+#include "core/previous_release.hpp"
 
 namespace repld::api {
 
@@ -81,7 +82,7 @@ struct admission {
     std::string conninfo{};
     bool is_member = true;                 // the leader already lists this installation
     std::vector<history_entry> history{};  // the current timeline first
-    std::optional<node_id> upstream{};     // if one was requested; an older leader omits it
+    std::optional<node_id> upstream{};     // if one was requested
 
     std::string key{};                      // empty in a dry run
     std::optional<std::string> key_name{};  // empty: the cluster has no key; nothing: not known
@@ -123,15 +124,14 @@ struct join_begin_request {
     std::optional<std::string> upstream{};
     std::string certificate{};
     bool replace_member = false;
-    bool knows_upgrades = false;
-    bool knows_placement = false;
     bool wants_files = false;
     bool holds_slot = false;  // its server streams through its slot, after an interrupted join
     bool dry_run = false;
 
     void fields(auto& field) {
-        API_FIELDS(from, replace_member, knows_upgrades, dry_run);
-        API_FIELDS_IF_SET(upstream, certificate, knows_placement, wants_files, holds_slot);
+        API_FIELDS(from, replace_member, dry_run);
+        API_FIELDS_IF_SET(upstream, certificate, wants_files, holds_slot);
+        previous_release::join_fields(field);
         field.required("member", joiner);
     }
 };

@@ -288,7 +288,7 @@ struct report_location {
 struct lost_list_response {
     std::vector<report_location> reports{};
     std::vector<std::string> warnings{};  // why the list may be incomplete
-    std::optional<std::uint64_t> system_identifier{};
+    std::uint64_t system_identifier = 0;
     std::string role{};  // of postgres.conninfo
 
     void fields(auto& field) {

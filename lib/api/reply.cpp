@@ -1,6 +1,6 @@
 #include "api/reply.hpp"
 
-#include "net/envelope.hpp"
+#include "api/error_codec.hpp"
 
 namespace repld::api {
 
@@ -48,7 +48,7 @@ json encode_response(const reply_base& head, json response) {
 }
 
 json encode_failure(const reply_base& head, const error& failure) {
-    json fields = net::encode_error(failure);
+    json fields = encode_error(failure);
     fields.erase("kind");  // only the transport reports it
     return encode_body(head, "error", std::move(fields));
 }
@@ -67,7 +67,7 @@ result<json> split_reply(result<json> body, reply_base& head) {
     head.exit_code = decoded->exit_code;
     head.notices = std::move(decoded->notices);
     head.received = std::move(*body);
-    if (head.received.contains("error")) return net::decode_error(head.received["error"]);
+    if (head.received.contains("error")) return decode_error(head.received["error"]);
     return head.received.value("result", json());
 }
 

@@ -2,6 +2,7 @@
 // {"exit_code", "notices", "result" or "error"}.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -10,6 +11,9 @@
 #include "api/command.hpp"
 
 namespace repld::api {
+
+// Receives the reports of a request that is still running.
+using progress_sink = std::function<void(json)>;
 
 [[nodiscard]] int exit_code_of(errc code);
 

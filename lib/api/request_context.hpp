@@ -5,7 +5,6 @@
 
 #include "api/reply.hpp"
 #include "core/types.hpp"
-#include "net/rpc.hpp"
 
 namespace repld {
 
@@ -15,7 +14,7 @@ struct request_context {
     std::string by{};
     node_id from = 0;        // the calling peer; 0: the control socket, or a new host
     bool forwarded = false;  // another daemon has relayed it, and it is not relayed again
-    net::progress_sink progress{};
+    api::progress_sink progress{};
     json arguments = json::object();  // as received; only for command_client::forward*()
 
     // Reports a step to the caller, if it is still waiting.

@@ -103,7 +103,6 @@ struct restore_request : restore_arguments {
     }
 };
 
-// A command of its own, so that an older daemon does not take it for a restore in place.
 struct restore_new_request : restore_arguments {
     static constexpr command_spec command{.name = "cluster restore-new",
                                           .needs = condition::anywhere};

@@ -38,8 +38,7 @@ struct password_request {
     static constexpr command_spec command{.name = "cluster password",
                                           .callers = caller::cluster,
                                           .runs_on = place::leader,
-                                          .limit = std::chrono::seconds(32),
-                                          .since = release_id::v0_2};
+                                          .limit = std::chrono::seconds(32)};
     using response = rotation_response;
 
     bool dry_run = false;
@@ -55,8 +54,7 @@ struct key_request {
     static constexpr command_spec command{.name = "cluster key",
                                           .callers = caller::cluster,
                                           .runs_on = place::leader,
-                                          .limit = std::chrono::seconds(32),
-                                          .since = release_id::v0_2};
+                                          .limit = std::chrono::seconds(32)};
     using response = rotation_response;
 
     bool dry_run = false;

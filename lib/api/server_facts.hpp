@@ -93,7 +93,7 @@ struct server_facts {
     std::string data_directory{};
     bool wal_log_hints = false;
     bool data_checksums = false;
-    // The checked settings as they will be after a restart; empty from an older daemon.
+    // The checked settings as they will be after a restart.
     setting_values next_start{};
     // Those of them that a clone inherits, because their file is in the data directory.
     setting_values copied{};
@@ -116,7 +116,7 @@ struct server_facts {
     std::optional<archive_verdict> archive_path{};  // only on a primary that archives
 
     std::vector<slot_facts> slots{};  // without the rewind slot
-    // Its wal_status. Nothing: it is missing. Empty: an older daemon, which has no such slot.
+    // Its wal_status. Nothing: it is missing.
     std::optional<std::string> rewind_slot = std::string();
     std::vector<walsender_facts> senders{};
 
@@ -203,10 +203,10 @@ struct config_facts {
     std::vector<std::string> pending_restart{};
     std::vector<std::string> subscriptions{};  // enabled ones
     std::vector<std::string> local_commits{};  // roles and databases without synchronous commits
-    // Settings that repld has changed temporarily; nothing from an older daemon.
+    // Settings that repld has changed temporarily.
     std::optional<std::vector<std::string>> held_settings{};
     config_file_errors file_errors{};
-    std::optional<std::string> synchronous_standby_names{};  // nothing from an older daemon
+    std::optional<std::string> synchronous_standby_names{};  // nothing: the previous release
 
     void fields(auto& field) {
         API_FIELDS(version, role, hot_standby, full_page_writes, fsync, repmgr_roles,

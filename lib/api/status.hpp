@@ -178,8 +178,7 @@ struct show_request : no_fields {
     using response = cluster_report;
 };
 
-// Checks an action that replctl wants to advise, and returns its sentence as the hint. Releases up
-// to 0.5 know only `hint`, the unchecked sentence.
+// Checks an action that replctl wants to advise, and returns its sentence as the hint.
 struct advice_request {
     static constexpr command_spec command{.name = "advice", .needs = condition::none};
     using response = advice_request;

@@ -79,15 +79,13 @@ struct upgrade_facts_request {
     using response = upgrade_host_facts;
 
     upgrade_target target{};
-    std::vector<std::string> extension_names{};  // all that an older daemon sends or reads
     extension_versions extensions{};
-    // Rehearse on an empty cluster instead. An older daemon ignores it, and sends its facts.
+    // Rehearse on an empty cluster instead.
     bool rehearse = false;
 
     void fields(auto& field) {
         target.fields(field);
         API_FIELDS_IF_SET(rehearse);
-        field.if_set("extensions", extension_names);
         field.if_set("extension_versions", extensions);
     }
 };
@@ -197,8 +195,7 @@ struct upgrade_request {
                                           .callers = caller::cluster,
                                           .needs = condition::led,
                                           .runs_on = place::leader,
-                                          .limit = std::chrono::seconds(70),
-                                          .since = release_id::v0_2};
+                                          .limit = std::chrono::seconds(70)};
     using response = upgrade_response;
 
     int to = 0;

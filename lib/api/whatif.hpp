@@ -11,19 +11,10 @@ constexpr auto wire_names(loss_verdict) {
     return std::array{"not_needed", "automatic", "manual", "blocked", "unknown"};
 }
 constexpr auto wire_names(loss_obstacle) {
-    return std::array{"none",
-                      "no_standby",
-                      "paused",
-                      "no_majority",
-                      "synchronous_set",
-                      "no_candidate",
-                      "too_few_standbys",
-                      "no_primary",
-                      "stale_state",
-                      "missing_link",
-                      "outdated_release",
-                      "catch_up",
-                      "slow_link"};
+    return std::array{
+        "none",         "no_standby",       "paused",     "no_majority", "synchronous_set",
+        "no_candidate", "too_few_standbys", "no_primary", "stale_state", "missing_link",
+        "catch_up",     "slow_link"};
 }
 constexpr auto wire_names(commit_loss) {
     return std::array{"none", "possible", "everything", "unknown"};

@@ -30,12 +30,6 @@ bool cluster_state::is_out_of_service(node_id id) const {
     return m != nullptr && m->drained && id != leader && !(sync && sync->members.contains(id));
 }
 
-bool cluster_state::uses_placement() const {
-    return settings.survive != failure_domain::host ||
-           std::any_of(members.begin(), members.end(),
-                       [](const member& m) { return m.drained || m.no_sync || m.no_reads; });
-}
-
 std::vector<member> cluster_state::lost_members() const {
     if (!forced) return {};
     std::vector<member> lost = forced->lost;

@@ -182,8 +182,7 @@ struct cluster_state {
     std::optional<planned_switchover> planned;
     std::optional<upgraded_data> upgraded;  // by the last major upgrade
     std::optional<era_record> forced;       // nothing: no quorum was ever forced
-    node_set consecutive;       // R26: members whose release needs no gaps between timeline numbers
-    timeline_id shown = 0;      // R26: the highest number in the origin of any member
+    timeline_id shown = 0;                  // R26: the highest number in the origin of any member
     timeline_id contested = 0;  // R26: the highest timeline on which a member has strayed
     timeline_id tainted = 0;    // R26: the archive has another server's files of this timeline
     std::map<node_id, node_id> lent;  // R22: who has the vote of each lender
@@ -209,8 +208,6 @@ struct cluster_state {
     }
     // R46: it is drained, and no commit or election depends on its data any more.
     [[nodiscard]] bool is_out_of_service(node_id id) const;
-    // It has a setting or a member attribute that earlier releases would ignore and drop.
-    [[nodiscard]] bool uses_placement() const;
     [[nodiscard]] bool gave_out(timeline_id timeline) const;
     [[nodiscard]] timeline_id last_timeline() const {
         return timelines.empty() ? 0 : timelines.back().timeline;

@@ -6,7 +6,7 @@
 namespace repld {
 
 enum class fitness {
-    unknown,  // a check could not run, or the node runs an older release
+    unknown,  // a check could not run
     fit,
     drawback,
     unfit  // clients would be locked out, archiving would stop, or queries would go wrong

@@ -39,7 +39,7 @@ private:
     [[nodiscard]] bool is_stalled(node_id id) const;
     [[nodiscard]] std::uint64_t lag_of_node(node_id id) const;
     [[nodiscard]] bool exceeds_limit(std::uint64_t lag) const;
-    [[nodiscard]] node_reports reports_after_loss(outlook_bias bias) const;
+    [[nodiscard]] node_reports reports_after_loss() const;
     [[nodiscard]] node_id catch_up(node_reports& reports, outlook_bias bias) const;
     [[nodiscard]] std::vector<contender> winners(const node_reports& reports) const;
     [[nodiscard]] node_set missing_link() const;
@@ -78,7 +78,7 @@ const standby_lag* forecaster::measured_lag(node_id id) const {
 // The primary has measured this standby's lag. That is exact, whereas the positions of two nodes
 // date from different moments.
 bool forecaster::is_direct(node_id id) const {
-    return !input_.outdated.contains(state_.leader) && !primary_.without_sender.contains(id) &&
+    return !primary_.without_sender.contains(id) &&
            input_.nodes.at(id).streams_from == state_.leader;
 }
 
@@ -105,7 +105,7 @@ bool forecaster::exceeds_limit(std::uint64_t lag) const {
 
 // What the survivors would report once the lease has expired. A surviving primary has fenced itself
 // and is a standby by then.
-node_reports forecaster::reports_after_loss(outlook_bias bias) const {
+node_reports forecaster::reports_after_loss() const {
     node_reports reports;
     for (const auto& [id, ready] : input_.nodes) {
         if (lost_.contains(id)) continue;
@@ -127,8 +127,6 @@ node_reports forecaster::reports_after_loss(outlook_bias bias) const {
         else if (is_direct(id) && ready.position->timeline == end_.timeline)
             report.position = wal_position{end_.timeline, lsn{end_.end.value - lag}};
         if (exceeds_limit(lag)) report.why_not_candidate = "max_lag";
-        if (bias == outlook_bias::cautious && input_.outdated.contains(id))
-            report.why_not_candidate = "older release";
     }
     return reports;
 }
@@ -293,30 +291,25 @@ duration forecaster::election_time(node_id candidate) const {
 
 void forecaster::predict_election(forecast& result) const {
     result.loss = holds_every_commit() ? commit_loss::none : commit_loss::possible;
-    const node_reports as_they_are = reports_after_loss(outlook_bias::cautious);
+    const node_reports as_they_are = reports_after_loss();
     node_reports reports = as_they_are;
     std::vector<contender> best = winners(reports);
     const bool fetches = best.empty() || best.front().fit == fitness::unfit ||
                          is_much_sooner(state_.settings, {}, best.front().replay_time);
     if (fetches && catch_up(reports, outlook_bias::cautious) != 0) best = winners(reports);
     if (best.empty()) {
-        reports = reports_after_loss(outlook_bias::hopeful);
-        const bool without_help = !winners(reports).empty();
+        reports = as_they_are;
         const node_id source = catch_up(reports, outlook_bias::hopeful);
         best = winners(reports);
         if (best.empty()) return predict_operator(as_they_are, result);
-        result.obstacle = without_help ? loss_obstacle::outdated_release : loss_obstacle::catch_up;
-        result.involved = {without_help ? best.front().id : source};
+        result.obstacle = loss_obstacle::catch_up;
+        result.involved = {source};
     } else if (node_set pair = missing_link(); !pair.empty()) {
         result.obstacle = loss_obstacle::missing_link;
         result.involved = std::move(pair);
     } else if (const node_id source = unusable_source(best.front().id); source != 0) {
         result.obstacle = loss_obstacle::catch_up;
         result.involved = {source};
-    } else if (!input_.outdated.empty()) {
-        // A failover is certain, but a node of an older release may be the one that wins it.
-        auto with_outdated = winners(reports_after_loss(outlook_bias::hopeful));
-        if (!with_outdated.empty()) best = std::move(with_outdated);
     }
     const contender& first = best.front();
     result.successor = first.id;

@@ -16,7 +16,6 @@ namespace repld {
 struct forecast_input {
     accepted_value current;
     std::map<node_id, readiness> nodes{};  // the reachable members
-    node_set outdated{};  // those of them whose release does not report its eligibility
     // Why the primary acknowledges commits without waiting for standbys; empty: it does not.
     std::string unsafe_commits{};
 };
@@ -43,7 +42,6 @@ enum class loss_obstacle {
     no_primary,  // or a switchover, upgrade or restore is in progress
     stale_state,
     missing_link,
-    outdated_release,
     catch_up,  // the candidate would have to fetch WAL from a node that cannot be promoted
     slow_link  // its grants would be too old on arrival
 };

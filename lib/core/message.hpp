@@ -50,7 +50,7 @@ struct prevote_answer {
     node_set cannot_follow{};               // as in server_observation
     std::uint64_t replay_ms = 0;            // replay_time of server_observation
     unsigned slot_readiness = 0;            // as in server_observation
-    std::optional<wal_origin> origin{};     // nothing: an older release
+    wal_origin origin{};
     // R35, from the last primary: where its WAL ends, and whether it will soon know or serve more.
     std::optional<wal_position> unsent{};
     bool recovers = false;
@@ -81,7 +81,7 @@ struct promise_answer {
     std::vector<wal_position> ancestors{};  // of the position, as in server_observation
     nonce voided = 0;                       // R25: not 0: the promise does not count for S
     bool unsure = false;                    // R25: its data went back, or may have with its state
-    std::optional<wal_origin> origin{};     // as in prevote_answer, like the next two
+    wal_origin origin{};                    // as in prevote_answer, like the next two
     wal_position confirmed{};
     wal_position shrunk_from{};
 };
@@ -134,17 +134,17 @@ struct grant_answer {
     std::uint64_t replay_ms = 0;    // replay_time of server_observation
     // R42: the position of a standby that could take the leader's place.
     std::optional<wal_position> position{};
-    unsigned slot_readiness = 0;         // as in server_observation
-    std::optional<timeline_id> shown{};  // as in wal_origin; nothing: an older release
-    bool stops = false;                  // R28: its daemon or its host is about to stop
-    timeline_id strayed = 0;             // R26: it has foreign WAL on this timeline of the cluster
-    bool cannot_promise = false;         // R15: its WAL position is unknown
-    bool operation_runs = false;         // as in server_observation
-    fitness fit = fitness::unknown;      // as in server_observation
-    bool withholds = false;              // as in server_observation
-    wal_position lost{};                 // R55: it knows that WAL beyond a fork was confirmed
-    bool is_standby = false;             // R56: its server is running as a standby
-    bool cannot_confirm = false;         // R56: its server cannot start, or has to be repaired
+    unsigned slot_readiness = 0;     // as in server_observation
+    timeline_id shown = 0;           // as in wal_origin
+    bool stops = false;              // R28: its daemon or its host is about to stop
+    timeline_id strayed = 0;         // R26: it has foreign WAL on this timeline of the cluster
+    bool cannot_promise = false;     // R15: its WAL position is unknown
+    bool operation_runs = false;     // as in server_observation
+    fitness fit = fitness::unknown;  // as in server_observation
+    bool withholds = false;          // as in server_observation
+    wal_position lost{};             // R55: it knows that WAL beyond a fork was confirmed
+    bool is_standby = false;         // R56: its server is running as a standby
+    bool cannot_confirm = false;     // R56: its server cannot start, or has to be repaired
 };
 
 // R10: the sender's PostgreSQL is certainly dead under this ballot, and never again writes under
@@ -154,7 +154,7 @@ struct release {
     node_id successor = 0;  // of a switchover: the node that stands for election first; 0: any
     // R35: where the WAL of that server ends. Its daemon gives the missing part to the others.
     std::optional<wal_position> end{};
-    std::string why{};       // for people; empty from an earlier version
+    std::string why{};       // for people
     bool host_ends = false;  // an orderly shutdown: the host is expected back (R36)
 };
 
@@ -224,8 +224,8 @@ struct envelope {
     std::uint64_t remembers = 0;
     std::uint64_t remembers_boot = 0;
     nonce remembers_start = 0;
-    std::optional<era_id> era{};  // of the sender's value; nothing: a release without eras
-    std::uint64_t write_ms = 0;   // R53: the sender's last write of its state, if that was slow
+    era_id era{};                // of the sender's value
+    std::uint64_t write_ms = 0;  // R53: the sender's last write of its state, if that was slow
 };
 
 }  // namespace repld

@@ -30,8 +30,7 @@ wal_position measured(const cluster_state& newest_value, const std::optional<wal
 
 bool shows_unproven(const cluster_state& newest_value, node_id id, const prevote_answer& a) {
     return may_follow_renumbered(newest_value, a) ||
-           (a.position && a.origin &&
-            is_unproven(newest_value, id, *a.origin, a.position->timeline));
+           (a.position && is_unproven(newest_value, id, a.origin, a.position->timeline));
 }
 
 bool could_lead(const cluster_state& newest_value, node_id id, const prevote_answer& a) {
@@ -62,20 +61,14 @@ timeline_id next_timeline(const cluster_state& value,
                           const std::map<node_id, promise_answer>& promises, node_id forced_on) {
     timeline_id highest = value.last_timeline();
     timeline_id shown = value.shown;
-    node_set consecutive = value.consecutive;
-    const auto hear = [&](node_id id, const auto& answer) {
+    const auto hear = [&](const auto& answer) {
         if (answer.position) highest = std::max(highest, answer.position->timeline);
-        if (!answer.origin) return static_cast<void>(consecutive.erase(id));
-        consecutive.insert(id);
-        shown = std::max(shown, answer.origin->shown);
+        shown = std::max(shown, answer.origin.shown);
     };
-    for (const auto& [id, opinion] : opinions) hear(id, opinion);
-    for (const auto& [id, promise] : promises) hear(id, promise);
+    for (const auto& [id, opinion] : opinions) hear(opinion);
+    for (const auto& [id, promise] : promises) hear(promise);
     if (in_force(rule::shown_not_assigned)) highest = std::max(highest, shown);
-    // An older release recognizes a promotion by hand only by a number that was left out.
-    const bool gap = std::any_of(value.members.begin(), value.members.end(),
-                                 [&](const member& m) { return !consecutive.contains(m.id); });
-    if (forced_on == 0) return highest + (gap && in_force(rule::timelines_leave_gaps) ? 2 : 1);
+    if (forced_on == 0) return highest + 1;
     // R41: ahead of the next elections among the lost nodes, and a different step on each node, in
     // case they are forced too.
     const auto earlier = std::count_if(value.members.begin(), value.members.end(), [&](auto& m) {

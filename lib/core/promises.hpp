@@ -25,8 +25,8 @@ namespace repld {
 // assigned one, so it may hold commits that measured() leaves out.
 template <class Answer>
 [[nodiscard]] bool may_follow_renumbered(const cluster_state& newest_value, const Answer& a) {
-    return a.position && a.origin && a.position->timeline > newest_value.last_timeline() &&
-           a.origin->source == newest_value.leader;
+    return a.position && a.position->timeline > newest_value.last_timeline() &&
+           a.origin.source == newest_value.leader;
 }
 
 // R26: the opinion of `id` shows WAL that may or may not be the cluster's.

@@ -193,9 +193,6 @@ void situation::describe_cost(remedy& found) const {
                 "its state directory is outdated, and it has not been readmitted yet";
         else if (r != nullptr && !r->cannot_vote.empty())
             found.hindered[m.id] = r->cannot_vote;
-        else if (r != nullptr && r->outdated && m.role == node_role::data)
-            found.hindered[m.id] =
-                "it runs an older release; see \"replctl cluster explain\" there";
         else if (r != nullptr && lacks_position(m.id))
             found.hindered[m.id] = r->why_not_candidate;
         if (m.id == found.at) continue;
@@ -203,7 +200,7 @@ void situation::describe_cost(remedy& found) const {
         if (m.role == node_role::data &&
             (r == nullptr || hindered || abstains(m.id) || counts(*r) > counts(own)))
             found.may_have_more.insert(m.id);
-        if (found.what != step::force_quorum || (r != nullptr && r->outdated)) continue;
+        if (found.what != step::force_quorum) continue;
         if (r == nullptr || hindered) found.lost.insert(m.id);
         if (hindered) found.stop.insert(m.id);
     }

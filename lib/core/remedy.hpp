@@ -16,7 +16,6 @@ struct node_report {
     std::optional<accepted_value> accepted{};
     std::optional<era_notice> other_era{};
     bool other_era_answers = false;
-    bool outdated = false;  // its release sends no report, so nothing is known of its WAL
     std::optional<last_written> written{};
     bool lease_runs = false;             // it leads, or is bound to a node that does
     bool leads_without_primary = false;  // in a pause: its server is stopped, or is a standby

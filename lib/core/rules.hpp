@@ -63,7 +63,6 @@ enum class rule {
     unsure_asks_everybody,         // R25 Void data: data that S cannot do without
     new_ballot_after_consent,      // R10 Closed ballots
     timelines_from_register,       // R26 Timelines
-    timelines_leave_gaps,          // R26 Timelines: while a member runs an older release
     strayed_is_cloned,             // R26 Timelines: written to without a promotion
     mark_counts,                   // R24 Identity and lost state: in the data directory
     paused_elects_nobody,          // R34 Pause

@@ -64,7 +64,6 @@ struct key_entry {
     const char* meaning;
     std::function<std::string(const cluster_settings&)> show;
     std::function<std::optional<std::string>(cluster_settings&, std::string_view)> read;
-    release_id since = release_id::v0_1;
 };
 
 template <class Member>
@@ -222,7 +221,7 @@ std::vector<key_entry> failover_keys() {
          "after a cold start or a shutdown, how long a standby that lacks WAL waits for the "
          "primary; also how long a primary that is restarted in place may stay stopped",
          [](S s) { return format_duration(s.primary_wait); },
-         duration_key(&cluster_settings::primary_wait), release_id::v0_3},
+         duration_key(&cluster_settings::primary_wait)},
     };
 }
 
@@ -250,8 +249,7 @@ std::vector<key_entry> replication_keys() {
              if (t != "host" && t != "location") return "host or location";
              s.survive = t == "host" ? failure_domain::host : failure_domain::location;
              return std::nullopt;
-         },
-         release_id::v0_3},
+         }},
         {"hold_commits", "block commits after two heartbeats without a majority",
          [](S s) { return on_off(s.hold_commits); }, bool_key(&cluster_settings::hold_commits)},
         {"rejoin", "most drastic automatic way to rejoin a node: follow, rewind or clone",
@@ -280,18 +278,15 @@ std::vector<key_entry> replication_keys() {
          size_key(&cluster_settings::slot_retention_bytes)},
         {"slot_failover",
          "keep the primary's replication slots on the standbys (on in new clusters)",
-         [](S s) { return on_off(s.slot_failover); }, bool_key(&cluster_settings::slot_failover),
-         release_id::v0_3},
+         [](S s) { return on_off(s.slot_failover); }, bool_key(&cluster_settings::slot_failover)},
         {"slot_hold",
          "lock out logical consumers that may be ahead after a failover (on in new clusters)",
-         [](S s) { return on_off(s.slot_hold); }, bool_key(&cluster_settings::slot_hold),
-         release_id::v0_4},
+         [](S s) { return on_off(s.slot_hold); }, bool_key(&cluster_settings::slot_hold)},
         {"slot_exclude",
          "slots that are not kept on the standbys, separated by commas; * is a wildcard",
-         [](S s) { return s.slot_exclude; }, read_slot_patterns, release_id::v0_3},
+         [](S s) { return s.slot_exclude; }, read_slot_patterns},
         {"file_edits", "edit files in pg_wal and pg_replslot where PostgreSQL has no interface",
-         [](S s) { return on_off(s.file_edits); }, bool_key(&cluster_settings::file_edits),
-         release_id::v0_4},
+         [](S s) { return on_off(s.file_edits); }, bool_key(&cluster_settings::file_edits)},
         {"gap_acknowledged",
          "no warning about gaps in the WAL before this timeline; set it after a new base backup",
          [](S s) { return std::to_string(s.gap_acknowledged); },
@@ -300,8 +295,7 @@ std::vector<key_entry> replication_keys() {
                  std::from_chars(t.data(), t.data() + t.size(), s.gap_acknowledged);
              if (ec != std::errc{} || end != t.data() + t.size()) return "a timeline number";
              return std::nullopt;
-         },
-         release_id::v0_4},
+         }},
         {"history", "record replication lag in monitoring_history",
          [](S s) { return on_off(s.history); }, bool_key(&cluster_settings::history)},
         {"history_retention", "how long rows are kept in monitoring_history",
@@ -313,17 +307,16 @@ std::vector<key_entry> replication_keys() {
 std::vector<key_entry> lost_rows_keys() {
     return {
         {"lost_rows", "save the rows that a rewind or re-clone discards, for cluster lost",
-         [](S s) { return on_off(s.lost_rows); }, bool_key(&cluster_settings::lost_rows),
-         release_id::v0_3},
+         [](S s) { return on_off(s.lost_rows); }, bool_key(&cluster_settings::lost_rows)},
         {"lost_rows_timeout", "how long saving them may delay a rejoin",
          [](S s) { return format_duration(s.lost_rows_timeout); },
-         duration_key(&cluster_settings::lost_rows_timeout), release_id::v0_3},
+         duration_key(&cluster_settings::lost_rows_timeout)},
         {"lost_rows_max_size", "the most that is saved of one incident",
          [](S s) { return format_size(s.lost_rows_max_bytes); },
-         size_key(&cluster_settings::lost_rows_max_bytes), release_id::v0_3},
+         size_key(&cluster_settings::lost_rows_max_bytes)},
         {"lost_rows_retention", "how long saved rows are kept",
          [](S s) { return format_duration(s.lost_rows_retention); },
-         duration_key(&cluster_settings::lost_rows_retention), release_id::v0_3},
+         duration_key(&cluster_settings::lost_rows_retention)},
     };
 }
 
@@ -381,7 +374,7 @@ std::vector<setting_row> list_settings(const cluster_settings& settings) {
     std::vector<setting_row> rows;
     for (const auto& entry : keys())
         rows.push_back({entry.key, entry.show(settings), entry.show(defaults), entry.meaning,
-                        entry.since, entry.show(initial)});
+                        entry.show(initial)});
     return rows;
 }
 

@@ -8,7 +8,6 @@
 #include <string_view>
 #include <vector>
 
-#include "core/release.hpp"
 #include "core/result.hpp"
 #include "core/time.hpp"
 
@@ -86,8 +85,7 @@ struct setting_row {
     std::string value;
     std::string default_value;  // if a stored value lacks it
     std::string meaning;
-    release_id since = release_id::v0_1;  // an older one resets it when it leads
-    std::string initial_value{};          // in a new cluster
+    std::string initial_value{};  // in a new cluster
 };
 
 [[nodiscard]] std::vector<setting_row> list_settings(const cluster_settings& settings);

@@ -99,8 +99,7 @@ struct leaving {
     bool operator==(const leaving&) const = default;
 };
 
-// A starting guard to the running one. The answer is guard_state, `done` (busy, try again) or, from
-// a release that does not know this message, `refused`.
+// A starting guard to the running one. The answer is guard_state, or `done` (busy, try again).
 struct replace_request {
     bool operator==(const replace_request&) const = default;
 };

@@ -56,9 +56,8 @@ private:
                         "SET default_transaction_isolation = 'read committed';\n",
                         connect_command(first_table_.name.database),
                         first_table_.sql_ascii ? "SQL_ASCII" : "UTF8", api::row_text_settings));
-        if (options_.system_identifier)
-            print_(fmt::format(fmt::runtime(script_cluster_check),
-                               static_cast<std::int64_t>(*options_.system_identifier)));
+        print_(fmt::format(fmt::runtime(script_cluster_check),
+                           static_cast<std::int64_t>(options_.system_identifier)));
         print_(script_loader);
     }
 
@@ -212,8 +211,6 @@ void write_script(const api::lost_report& report, const std::vector<api::lost_ro
         print(
             "-- WARNING: an earlier version saved this report without all transactions of each "
             "row, so each database is one group.\n");
-    if (!options.system_identifier)
-        print("-- WARNING: repld on this host is too old for the script to check the cluster.\n");
     std::set<api::db_text> databases;
     for (const api::lost_row& row : rows) databases.insert(report.tables[row.table].name.database);
     std::size_t transactions = unsaved_transactions(report, rows);

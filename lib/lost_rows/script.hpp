@@ -11,8 +11,8 @@ namespace repld::lost_rows {
 
 struct script_options {
     bool partial = false;  // also the conflict-free statements of groups that cannot be whole
-    std::optional<std::uint64_t> system_identifier{};  // nothing: the daemon is too old to say
-    std::string role{};                                // repld's, which records the restored groups
+    std::uint64_t system_identifier = 0;
+    std::string role{};  // repld's, which records the restored groups
 };
 
 // Of the reports of one incident.

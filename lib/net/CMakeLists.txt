@@ -23,7 +23,7 @@ add_library(repld_net STATIC
   tls_context.cpp
 )
 target_link_libraries(repld_net
-  PUBLIC repld_options repld_core repld_async repld_platform Boost::headers nlohmann_json::nlohmann_json OpenSSL::SSL OpenSSL::Crypto
+  PUBLIC repld_options repld_core repld_api repld_async repld_platform Boost::headers nlohmann_json::nlohmann_json OpenSSL::SSL OpenSSL::Crypto
          Threads::Threads)
 target_precompile_headers(repld_net PRIVATE [["async/asio.hpp"]] <nlohmann/json.hpp>)
 if(REPLD_SANITIZE)

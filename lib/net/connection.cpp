@@ -5,6 +5,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "api/error_codec.hpp"
 #include "async/spawn.hpp"
 
 namespace repld::net {
@@ -162,7 +163,7 @@ void connection::close(repld::error why) {
 // Only a client reads a refusal here. For a peer the end of the connection is enough.
 void connection::reject(const repld::error& why) {
     if (!limits_.tells_why) return close(why);
-    const envelope no{.type = envelope_type::refuse, .id = 0, .body = encode_error(why)};
+    const envelope no{.type = envelope_type::refuse, .id = 0, .body = api::encode_error(why)};
     static_cast<void>(post(no));
     finish();
     why_rejected_ = why;

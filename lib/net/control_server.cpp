@@ -12,6 +12,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "api/error_codec.hpp"
 #include "async/spawn.hpp"
 #include "net/at_exit.hpp"
 #include "net/limits.hpp"
@@ -220,7 +221,8 @@ task<void> control_core::serve(std::shared_ptr<control_core> self, local::socket
         const repld::error no{.code = errc::refused,
                               .message = "permission denied",
                               .detail = "Only root and the user that runs repld may connect."};
-        const envelope refuse{.type = envelope_type::refuse, .id = 0, .body = encode_error(no)};
+        const envelope refuse{
+            .type = envelope_type::refuse, .id = 0, .body = api::encode_error(no)};
         static_cast<void>(stream->post(refuse));
         stream->finish();
         co_return;

@@ -13,16 +13,6 @@ constexpr std::array all_types{
     envelope_type::goodbye, envelope_type::ping,     envelope_type::message,
     envelope_type::request, envelope_type::progress, envelope_type::response};
 
-constexpr std::array all_codes{
-    errc::usage,     errc::configuration, errc::refused,      errc::unreachable,
-    errc::timed_out, errc::failed_undone, errc::needs_person, errc::io,
-    errc::protocol,  errc::postgres,      errc::corrupt,      errc::internal};
-
-constexpr const char* kind_replaced = "another_installation";
-constexpr const char* kind_lost = "declared_lost";
-// Daemons of the first release send no kind with it.
-constexpr std::string_view words_of_first_release = " belongs to another installation";
-
 repld::error malformed(std::string detail) {
     return repld::error{
         .code = errc::protocol, .message = "malformed message", .detail = std::move(detail)};
@@ -145,34 +135,6 @@ result<envelope> decode_envelope(std::string_view text, std::size_t values_max) 
     e.type = *type;
     e.id = id->get<std::uint64_t>();
     if (const auto body = whole.find("b"); body != whole.end()) e.body = std::move(*body);
-    return e;
-}
-
-json encode_error(const repld::error& e) {
-    json body = json::object();
-    body["code"] = to_string(e.code);
-    body["message"] = e.message;
-    body["detail"] = e.detail;
-    body["hint"] = e.hint;
-    if (e.kind == error_kind::another_installation) body["kind"] = kind_replaced;
-    if (e.kind == error_kind::declared_lost) body["kind"] = kind_lost;
-    return body;
-}
-
-repld::error decode_error(const json& body) {
-    repld::error e{.code = errc::internal, .message = "unknown error"};
-    if (!body.is_object()) return e;
-    const auto name = text_of(body, "code");
-    for (const auto code : all_codes) {
-        if (name == to_string(code)) e.code = code;
-    }
-    if (auto message = text_of(body, "message"); !message.empty()) e.message = std::move(message);
-    e.detail = text_of(body, "detail");
-    e.hint = text_of(body, "hint");
-    // older peer
-    if (text_of(body, "kind") == kind_replaced || e.message.ends_with(words_of_first_release))
-        e.kind = error_kind::another_installation;
-    if (text_of(body, "kind") == kind_lost) e.kind = error_kind::declared_lost;
     return e;
 }
 

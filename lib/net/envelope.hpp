@@ -58,10 +58,4 @@ inline constexpr std::size_t json_values_max_client = 5000;
 [[nodiscard]] result<envelope> decode_envelope(std::string_view text,
                                                std::size_t values_max = json_values_max);
 
-// Errors travel in the bodies of refuse and response: {"code","message","detail","hint"}, and
-// "kind" where a daemon goes by it. Decoding is lenient (an unknown code becomes errc::internal),
-// because one error must never hide another.
-[[nodiscard]] json encode_error(const repld::error& e);
-[[nodiscard]] repld::error decode_error(const json& body);
-
 }  // namespace repld::net

@@ -4,6 +4,9 @@
 
 #include <utility>
 
+#include "api/error_codec.hpp"
+#include "core/release.hpp"
+
 namespace repld::net {
 namespace {
 
@@ -19,6 +22,7 @@ std::string versions_of(const hello& h) {
 }
 
 result<void> check_version(const hello& own, const hello& other) {
+    if (auto why = check_release(other.node_name, other.program_version)) return std::move(*why);
     if (common_protocol(own, other)) return {};
     return repld::error{.code = errc::refused,
                         .message = fmt::format("peer {} is not supported by this version of repld",
@@ -46,7 +50,7 @@ task<hello_outcome> exchange_hello(std::shared_ptr<connection> link, hello own, 
         first.emplace(std::move(*received));
     }
     if (first->type == envelope_type::refuse) {
-        auto why = decode_error(first->body);
+        auto why = api::decode_error(first->body);
         link->close(why);
         co_return refusal{refusal::side::there, std::move(why), 0};
     }
@@ -58,14 +62,15 @@ task<hello_outcome> exchange_hello(std::shared_ptr<connection> link, hello own, 
     if (judged && check) judged = check(*other);
     if (judged && last_check != nullptr) judged = co_await (*last_check)(*other);
     if (!judged) {
-        envelope no{.type = envelope_type::refuse, .id = 0, .body = encode_error(judged.error())};
+        envelope no{
+            .type = envelope_type::refuse, .id = 0, .body = api::encode_error(judged.error())};
         static_cast<void>(link->post(no));
         refusal refused{refusal::side::here, judged.error(), other->node};
         // The kind is the other side's verdict on this node (R24). Both sides may refuse.
         if (std::exchange(refused.why.kind, error_kind::other) != error_kind::other) {
             const auto verdict = co_await link->receive();
             if (verdict && verdict->type == envelope_type::refuse)
-                refused.why.kind = decode_error(verdict->body).kind;
+                refused.why.kind = api::decode_error(verdict->body).kind;
         }
         link->finish();
         co_return refused;
@@ -83,7 +88,7 @@ task<hello_outcome> exchange_hello(std::shared_ptr<connection> link, hello own, 
     auto second = co_await link->receive();
     if (!second) co_return broken(*link, second.error(), other->node);
     if (second->type == envelope_type::refuse) {
-        auto why = decode_error(second->body);
+        auto why = api::decode_error(second->body);
         link->close(why);
         co_return refusal{refusal::side::there, std::move(why), other->node};
     }

@@ -31,17 +31,9 @@ struct hello {
     std::string advertise{};  // host:port where others reach this daemon
     std::string program_version{};
     int protocol = peer_protocol_version;
-    int protocol_oldest = peer_protocol_oldest;  // a hello that does not name it speaks only one
-    // R40: keeps the register's field `upgraded`. Earlier daemons drop it, and do not name this.
-    bool knows_upgrades = true;
-    // R44 to R46: the same for the setting `survive` and the newer attributes of members.
-    bool knows_placement = true;
-    // Takes a member for alive while anything comes over its link, and asks for a status that has
-    // grown old. Earlier daemons expect one in each heartbeat interval, and do not name this.
-    bool asks_for_status = true;
-    // Links to this node may be silent for so long, if that is more than usual. Earlier daemons do
-    // not name this, and their links keep to the usual time.
-    std::optional<int> quiet_seconds = 0;
+    int protocol_oldest = peer_protocol_oldest;
+    // Links to this node may be silent for so long, if that is more than usual.
+    std::uint16_t quiet_seconds = 0;
     // Sends requests only (a joining host, replctl) and is never registered as a peer.
     bool client = false;
 };

@@ -385,7 +385,7 @@ task<result<tcp_socket_ptr>> mesh_core::connect(self_ptr self, peer_ptr peer,
 task<result<void>> mesh_core::open_link(self_ptr self, peer_ptr peer, tcp_socket_ptr socket,
                                         tls_proof proof) {
     if (self->stopped_ || peer->removed || peer->live()) co_return result<void>{};
-    if (self->callbacks_.own_hello().quiet_seconds.value_or(0) > 0) look_rarely(*socket);
+    if (self->callbacks_.own_hello().quiet_seconds > 0) look_rarely(*socket);
     auto made = connect_tls(std::move(*socket), std::move(proof));
     if (!made) co_return made.error();
     const auto tls = *made;

@@ -1,5 +1,5 @@
 // Measures a link's round trip with its pings, as RTCP does: each carries its sender's clock, and
-// the other end's last reading plus the time since that arrived. Older releases ignore both.
+// the other end's last reading plus the time since that arrived.
 #pragma once
 
 #include <algorithm>

@@ -4,6 +4,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "api/error_codec.hpp"
 #include "async/spawn.hpp"
 #include "net/at_exit.hpp"
 
@@ -18,7 +19,7 @@ task<void> read_answers(std::shared_ptr<connection> stream, std::shared_ptr<rpc_
             co_return;
         }
         if (received->type == envelope_type::refuse) {
-            stream->close(decode_error(received->body));
+            stream->close(api::decode_error(received->body));
             continue;
         }
         rpc->handle(std::move(*received));
@@ -140,11 +141,11 @@ void rpc_endpoint::respond(std::uint64_t id, const result<json>& outcome) {
     if (outcome) {
         e.body["value"] = *outcome;
     } else {
-        e.body["error"] = encode_error(outcome.error());
+        e.body["error"] = api::encode_error(outcome.error());
     }
     if (auto posted = link_->post(e); !posted && posted.error().code == errc::refused) {
         e.body = json::object();
-        e.body["error"] = encode_error(posted.error());
+        e.body["error"] = api::encode_error(posted.error());
         static_cast<void>(link_->post(e));
     }
 }
@@ -159,7 +160,8 @@ void rpc_endpoint::handle_response(envelope e) {
     if (whole && e.body.contains("value")) {
         call.outcome = result<json>(std::move(e.body["value"]));
     } else {
-        call.outcome = result<json>(decode_error(whole ? e.body.value("error", json{}) : json{}));
+        call.outcome =
+            result<json>(api::decode_error(whole ? e.body.value("error", json{}) : json{}));
     }
     call.timer.cancel();
 }

@@ -10,6 +10,7 @@
 #include <optional>
 #include <string>
 
+#include "api/reply.hpp"
 #include "async/asio.hpp"
 #include "core/result.hpp"
 #include "core/time.hpp"
@@ -34,7 +35,7 @@ struct request_origin {
 
 // Reports the progress of a running request. May be called at any time, even after the caller has
 // left. A report may be dropped when the other side reads too slowly.
-using progress_sink = std::function<void(json)>;
+using api::progress_sink;
 
 // Answers one request. It runs on when the connection ends, and its answer is then dropped: an
 // operation half done would be worse. Failures that the caller should understand are part of the

@@ -61,7 +61,7 @@ void fields(Codec c, typename Codec::template of<prevote_answer>& m) {
     c.if_set("replay_ms", m.replay_ms);
     c.if_set("slot_readiness", m.slot_readiness);
     fitness_field(c, m.fit);
-    c.object("origin", m.origin, origin_fields);
+    if (c.has("origin", true)) c.object("origin", m.origin, origin_fields);
     c("unsent", m.unsent);
     c.if_set("recovers", m.recovers);
     c.if_set("fetches", m.fetches);
@@ -92,7 +92,7 @@ void fields(Codec c, typename Codec::template of<promise_answer>& m) {
     c("ancestors", m.ancestors);
     c("voided", m.voided);
     c.if_set("unsure", m.unsure);
-    c.object("origin", m.origin, origin_fields);
+    if (c.has("origin", true)) c.object("origin", m.origin, origin_fields);
     c.if_set("confirmed", m.confirmed);
     c.if_set("shrunk_from", m.shrunk_from);
 }
@@ -166,7 +166,7 @@ void fields(Codec c, typename Codec::template of<grant_answer>& m) {
     c.if_set("slot_readiness", m.slot_readiness);
     fitness_field(c, m.fit);
     c("position", m.position);
-    c("shown", m.shown);
+    c.later("shown", m.shown);
     c.if_set("stops", m.stops);
     c.if_set("strayed", m.strayed);
     c.if_set("cannot_promise", m.cannot_promise);

@@ -12,7 +12,7 @@
 
 namespace repld::protocol {
 
-// The text of {"register":MESSAGE}, or {"hint":MESSAGE} where an older daemon may ignore it.
+// The text of {"register":MESSAGE}, or {"hint":MESSAGE} for a kind that the receiver may ignore.
 [[nodiscard]] std::string encode_message(const envelope& from, const message& body);
 // errc::protocol, with the field in DETAIL.
 [[nodiscard]] result<message_received> decode_message(const nlohmann::json& body);

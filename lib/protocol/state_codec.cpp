@@ -4,6 +4,7 @@
 
 #include <array>
 
+#include "core/previous_release.hpp"
 #include "protocol/codec.hpp"
 #include "protocol/text_codec.hpp"
 
@@ -153,9 +154,15 @@ void fields(Codec c, typename Codec::template of<era_record>& era) {
 // For the types above: it does not see later declarations.
 constexpr auto each = [](auto codec, auto& value) { fields(codec, value); };
 
-// Released daemons refuse an unknown key in "settings", so newer keys are fields beside it.
+// The keys of the object "settings", in which an unknown key is an error. Every other setting is an
+// optional field beside that object.
+constexpr auto original_settings = std::to_array<std::string_view>(
+    {"clock_drift_max", "degrade_delay", "demote_margin", "failover", "failover_limit",
+     "heartbeat_interval", "history", "history_retention", "hold_commits", "lease_duration",
+     "max_lag", "on_crash", "recovery_limit", "rejoin", "slot_retention", "strict", "synchronous"});
+
 bool is_newer(const setting_row& row) {
-    return row.since > release_id::v0_1;
+    return std::ranges::count(original_settings, row.key) == 0;
 }
 
 void newer_settings(text_writer c, const cluster_settings& settings) {
@@ -191,7 +198,8 @@ void fields(Codec c, typename Codec::template of<cluster_state>& s) {
     c.object("planned", s.planned, each);
     c.object("upgraded", s.upgraded, each);
     c.object("forced", s.forced, each);
-    c.if_set("consecutive", s.consecutive);
+    if constexpr (std::is_same_v<Codec, text_writer>)
+        previous_release::write_state_fields(c, s.members);
     c.if_set("shown", s.shown);
     c.if_set("contested", s.contested);
     c.if_set("tainted", s.tainted);

@@ -131,8 +131,6 @@ constexpr const char* additions_exist =
     "SELECT 1 FROM pg_catalog.pg_attribute WHERE attname = 'stale' AND attrelid = "
     "pg_catalog.to_regclass('repld.replication_status')";
 
-// An older daemon does not know these columns and would leave them as they are. Every daemon begins
-// with an INSERT when it becomes the writer, so that is where they are cleared.
 constexpr const char* added_columns = R"sql(
 SET LOCAL lock_timeout = '100ms';
 ALTER TABLE repld.status
@@ -142,14 +140,6 @@ ALTER TABLE repld.status
     ADD COLUMN IF NOT EXISTS commit_obstacle text,
     ADD COLUMN IF NOT EXISTS stale_after interval;
 COMMENT ON COLUMN repld.status.if_lost IS 'verdict of "replctl cluster whatif" for this host';
-CREATE OR REPLACE FUNCTION repld.clear_if_lost() RETURNS trigger
-    LANGUAGE plpgsql SET search_path = pg_catalog
-    AS 'BEGIN UPDATE repld.status SET if_lost = NULL, paused = NULL, commits_possible = NULL,
-            commit_obstacle = NULL, stale_after = NULL
-        WHERE if_lost IS NOT NULL OR stale_after IS NOT NULL; RETURN NULL; END';
-DROP TRIGGER IF EXISTS clear_if_lost ON repld.status;
-CREATE TRIGGER clear_if_lost AFTER INSERT ON repld.status
-    FOR EACH STATEMENT EXECUTE FUNCTION repld.clear_if_lost();
 )sql";
 
 // A standby's clock may differ from the primary's, so each difference is taken on one clock: the

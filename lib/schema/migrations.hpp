@@ -36,13 +36,13 @@ struct schema_state {
                                                 std::string reader_role, time_budget budget);
 
 // Has autovacuum rest on the table that is written every second, unless its owner has set any of
-// its options there. No version of its own: daemons of the first release refuse a schema with
-// another one. Without effect when the table is locked. Errors: those with which the connection
-// ends.
+// its options there. Without effect when the table is locked. Errors: those with which the
+// connection ends.
 [[nodiscard]] task<result<void>> let_autovacuum_rest(postgres::connection& on, time_budget budget);
 
-// Adds the columns and views that came after version 1, without a new version, which an older
-// daemon would refuse. False: a table is locked, or they cannot be added for another reason.
+// Adds the columns and views that came after version 1, without a new version, which the
+// previous release would refuse. False: a table is locked, or they cannot be added for another
+// reason.
 task<result<bool>> ensure_additions(postgres::connection& on, time_budget budget);
 
 }  // namespace repld::schema

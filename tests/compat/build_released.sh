@@ -25,9 +25,8 @@ if [ ! -d "$cache/$commit" ]; then
     git archive "$commit" | tar -x -C "$work"
     cmake --preset release -S "$work" -B "$work/build" -D REPLD_TESTS=OFF >/dev/null
     cmake --build "$work/build" --target repld replctl repld-guard
-    for program in repld replctl repld-guard; do
-        install -D "$(find "$work/build" -type f -name "$program" -print -quit)" "$staged/$program"
-    done
+    mkdir "$staged"
+    find "$work/build" -type f -perm -u+x \( -name repld -o -name replctl -o -name 'repld-g*' \) -exec cp -t "$staged" {} +
     # Another clone may have finished first.
     mv -T "$staged" "$cache/$commit" || [ -d "$cache/$commit" ]
 fi

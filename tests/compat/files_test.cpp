@@ -108,8 +108,10 @@ TEST_CASE("compat: the register of every state of a cluster is read, and written
         REQUIRE(payload);
         const auto read = protocol::decode_durable(*payload);
         REQUIRE(read);
-        CHECK(testing::lost(json::parse(*payload), json::parse(protocol::encode_durable(*read))) ==
-              "");
+        json stored = json::parse(*payload);
+        // It is derived from the members; see core/previous_release.hpp.
+        if (stored.contains("accepted")) stored["accepted"]["value"].erase("consecutive");
+        CHECK(testing::lost(stored, json::parse(protocol::encode_durable(*read))) == "");
     }
 }
 

@@ -21,6 +21,7 @@
 #include "api/status.hpp"
 #include "api/switchover.hpp"
 #include "api/upgrade.hpp"
+#include "core/previous_release.hpp"
 #include "core/settings.hpp"
 #include "net/envelope.hpp"
 #include "net/hello.hpp"
@@ -104,38 +105,17 @@ TEST_CASE("compat: every request between daemons is understood, and asked as bef
         INFO(name << ": " << command);
         REQUIRE(readers.contains(command));
         json arguments = recorded["args"];
+        if (command == "upgrade facts") arguments.erase("extensions");  // also sent with versions
         for (const char* common : {"by", "forwarded"}) arguments.erase(common);
         CHECK_THAT(testing::lost(arguments, readers.at(command)(arguments)), Catch::Equals(""));
     }
 }
 
-TEST_CASE("compat: each release is recognized by its status, although three announce 0.1.0") {
-    const auto [commit, version] =
-        GENERATE(table<std::string, std::string>({{"313d6e5", "0.1.0"},
-                                                  {"d567240f", "0.2.0"},
-                                                  {"9cdfe504", "0.3.0"},
-                                                  {"206c2c06", "0.4.0"},
-                                                  {"958a9687", "0.5.0"}}));
-    std::set<std::string> recognized;
-    for (const json& message : testing::released_json(commit + "/messages.json"))
-        if (message["t"] == "message" && message["b"].contains("status"))
-            if (const auto status = decode_status(message["b"]["status"]))
-                recognized.insert(status->version());
-    CHECK(recognized == std::set{version});
-}
-
-TEST_CASE("compat: a setting names the first release that has it") {
-    const auto [commit, number] =
-        GENERATE(table<std::string, release_id>({{"313d6e5", release_id::v0_1},
-                                                 {"d567240f", release_id::v0_2},
-                                                 {"9cdfe504", release_id::v0_3},
-                                                 {"206c2c06", release_id::v0_4},
-                                                 {"958a9687", release_id{5}}}));
-    const json known = testing::released_json(commit + "/settings.json");
-    for (const setting_row& row : list_settings({})) {
-        INFO(commit << ": " << row.key);
-        CHECK(known.contains(row.key) == (row.since <= number));
-    }
+TEST_CASE("compat: the list of the previous release's settings is complete") {
+    const json known =
+        testing::released_json(GENERATE(from_range(testing::released_files("settings.json"))));
+    CHECK(known.size() == previous_release::settings.size());
+    for (const std::string_view key : previous_release::settings) CHECK(known.contains(key));
 }
 
 TEST_CASE("compat: of an event that another version tells, what can be read is kept") {

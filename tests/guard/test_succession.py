@@ -1,4 +1,4 @@
-"""One guard replaces another (R30). REPLD_RELEASED names the programs of an earlier release."""
+"""One guard replaces another (R30). REPLD_RELEASED names the programs of the previous release."""
 import os
 import pathlib
 import re
@@ -206,9 +206,9 @@ def test_the_watchdog_timeout_fits_the_lease(rig, watchdog):
     assert rig.guard_log().count("the watchdog rejects a timeout of 1 s and uses 2 s") == 1
 
 
-@pytest.mark.skipif("REPLD_RELEASED" not in os.environ, reason="REPLD_RELEASED names no earlier release")
+@pytest.mark.skipif("REPLD_RELEASED" not in os.environ, reason="REPLD_RELEASED names no programs of the previous release")
 @pytest.mark.parametrize("daemon_runs", [False, True])
-def test_a_guard_of_an_earlier_release_is_replaced(rig, watchdog, daemon_runs):
+def test_a_guard_of_the_previous_release_is_replaced(rig, watchdog, daemon_runs):
     program = shutil.copy(find_program("repld-guard", os.environ["REPLD_RELEASED"]), sandbox.directory())
     old = Process([program, "--run", rig.run, "--watchdog", watchdog.path], log=rig.log)
     rig.started.append(old)
@@ -217,10 +217,9 @@ def test_a_guard_of_an_earlier_release_is_replaced(rig, watchdog, daemon_runs):
     if not daemon_runs:
         daemon.end()
     assert rig.guard("--interim", wait=False).popen.wait(10) == 0
-    hands_over = b"--interim" in pathlib.Path(program).read_bytes()   # from 9cdfe504 on; an older guard is killed
-    assert old.popen.wait(5) == (0 if hands_over else -signal.SIGKILL)
+    assert old.popen.wait(5) == 0
     if daemon_runs:
         assert daemon.popen.wait(5) == 0, "it was not killed, and ends with its connection"
     watchdog.wait_fed()
     _, given = rig.daemon()
-    assert (given["token"], given["armed_until"]) == (0 if daemon_runs and not hands_over else TOKEN, deadline)
+    assert (given["token"], given["armed_until"]) == (TOKEN, deadline)

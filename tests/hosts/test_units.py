@@ -134,24 +134,6 @@ def test_a_member_with_an_invalid_file(cluster):
 
 
 @with_all
-@pytest.mark.skipif("REPLD_RELEASED" not in os.environ, reason="REPLD_RELEASED names no earlier release")
-@pytest.mark.parametrize("units", ["repld-guard", "repld-guard.service repld.service"])
-def test_restart_of_a_guard_of_an_earlier_release(cluster, units):
-    primary = cluster.primary()
-    shutil.copy(find_program("repld-guard", os.environ["REPLD_RELEASED"]), primary.path("/usr/local/bin"))
-    drop_in = "/run/systemd/system/repld-guard.service.d"
-    # That guard replaces nobody, so it starts as the successor of a killed one, while the daemon is held.
-    primary.run(f"""mkdir -p {drop_in}; daemon=$(systemctl show --value -p MainPID repld)
-        printf '[Service]\\nType=exec\\nExecStart=\\nExecStart=/usr/local/bin/repld-guard --run /run/repld\\n' > {drop_in}/old.conf
-        systemctl daemon-reload; kill -STOP $daemon; systemctl kill -s KILL repld-guard; systemctl restart repld-guard
-        until journalctl _SYSTEMD_INVOCATION_ID=$(systemctl show --value -p InvocationID repld-guard) | grep -q ' in /run/repld;'; do :; done
-        kill -CONT $daemon; rm -r {drop_in}; systemctl daemon-reload""")
-    assert cluster.wait_healthy() is primary
-    assert primary.run(f"readlink /proc/{guards(primary)[0]}/exe").stdout == "/usr/local/bin/repld-guard\n"
-    assert_harmless(cluster, f"systemctl restart {units}")
-
-
-@with_all
 def test_an_invalid_first_file_does_not_loop(new_cluster):
     cluster = new_cluster(["n1", "w"])
     for host, unit in ((cluster.n1, "repld"), (cluster.w, "repld-witness")):

@@ -152,21 +152,6 @@ def test_idle_connections_do_not_delay_health_checks(lab):
     assert 0 < paused < len(idle) / 2, "they are accepted in batches, not with a pause after each"
 
 
-def test_a_member_starts_with_a_file_that_earlier_versions_accepted(lab):
-    host = lab["n1"]
-    host.stop_daemon()
-    text = settings.repld_text(host)
-    wrong = text.replace(f"host={host.called} ", f"host={host.called}:5432 ")
-    assert wrong != text
-    settings.write_file(host.config, wrong)
-    os.unlink(os.path.join(host.dir, "state", "repld.yaml.accepted"))  # the first release kept no copy
-    for _ in range(2):  # the second time, the kept copy has the mistake too
-        lab.start_daemon(host)
-        wait_for(lambda: any("host=HOST port=PORT" in warning["text"] for warning in lab.show(host)["warnings"]),
-                 20, "cluster show names the mistake")
-        host.stop_daemon()
-
-
 @pytest.mark.parametrize("name, call, number, answer", [
     ("n1", "pidfd_open", 434, errno.ENOSYS), ("w", "pidfd_send_signal", 424, errno.EPERM)])
 def test_the_daemon_refuses_a_kernel_without_pidfds(lab, name, call, number, answer):

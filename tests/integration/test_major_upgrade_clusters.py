@@ -8,7 +8,6 @@ from conftest import LEASE, SETTINGS
 from lab.host import Host
 from lab.lab import holds_for, wait_for
 from test_cascade import whole
-from test_upgrade import released_programs
 from upgraded import Cluster
 
 
@@ -85,26 +84,6 @@ def test_synchronous(new_lab):
         assert cluster.serves(17, limit=180) is primary
         wait_for(waits, 30, "commits wait for a standby again")
     assert not record.lost(primary)
-
-
-def test_a_daemon_that_would_forget_the_upgrade(new_lab):
-    """The released commit drops the register's field: such a node is refused, and told why; the others go on."""
-    released = released_programs()
-    cluster = Cluster(new_lab)
-    lab, primary, witness = cluster.lab, cluster.primary, cluster.lab["w"]
-    cluster.upgrade()
-    cluster.serves(17)
-    witness.stop_daemon()
-    witness.programs = released
-    lab.start_daemon(witness)
-    wait_for(lambda: "too old for the cluster" in witness.log_text(), 30, "the node is told why")
-    wait_for(lambda: {node["name"]: node["reachable"] for node in lab.show(primary)["nodes"]} == {"n1": True, "n2": True, "w": False},
-             30, "only that node is unreachable")
-    guest = lab.add("n3", 3)
-    guest.programs = released
-    lab.start_daemon(guest)
-    refused = lab.join(guest, primary, check=False)
-    assert refused.code == 2 and "too old for the cluster" in refused.err, refused
 
 
 def test_called_off_while_the_majority_is_away(new_lab):

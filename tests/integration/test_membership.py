@@ -94,7 +94,7 @@ def finish_by_token(host, via, token, as_member=None, **more):
     """The last step of a join alone, as a host that has a token and no key sends it; the answer."""
     name, secret = token.split("-")
     hello = {"advertise": "10.0.0.1:7432", "boot": "7", "client": True, "cluster": "", "identity": "77", "machine_id": "0" * 32,
-             "node_id": 0, "node_name": "ghost", "program_version": "1", "protocol": 1, "protocol_oldest": 1,
+             "node_id": 0, "node_name": "ghost", "program_version": "1.0", "protocol": 1, "protocol_oldest": 1,
              "system_identifier": ""}
     member = {"id": 77, "identity": 77, "name": "ghost", "role": "witness", "address": "10.0.0.1:7432", "conninfo": "",
               "leaving": False, "location": "default", "machine_id": "0" * 32, "priority": 100, "votes": "automatic"}

@@ -36,9 +36,8 @@ struct arrangement {
     duration begins_after{};  // its first step, after its state was read
     bool hands_out_wal = true;
     bool operation_runs = false;
-    bool withholds = false;      // as in server_observation
-    bool older_release = false;  // its answers lack the origin of its WAL
-    duration hands_out_in{};     // its unsent WAL takes this long, and keeps coming
+    bool withholds = false;   // as in server_observation
+    duration hands_out_in{};  // its unsent WAL takes this long, and keeps coming
     bool has_promotion_hook = false;
     promotion_verdict owner_says = promotion_verdict::agreed;
     duration owner_takes = std::chrono::milliseconds(100);

@@ -100,7 +100,6 @@ void world::fault_begins(std::uint32_t index) {
         case fault_kind::lost_hosts_boot: lost_boot_ = &f; return;
         case fault_kind::far_host:
         case fault_kind::slow_fsync: return slow_down(f);
-        case fault_kind::older_peers: older_peers_ = true; return;
         case fault_kind::expect_steady: steady_ = true; return;
         case fault_kind::narrow_stream:
             return each_machine(f.a, [&](host& h) {

@@ -32,7 +32,6 @@ duration put_envelope(schedule& s, duration at, dice& d) {
         h.priority = std::max(h.priority, 50);
     }
     put(s, 500ms, fault_kind::expect_steady);
-    if (d.percent(20)) put(s, 500ms, fault_kind::older_peers);
     const auto slow = [&](fault_kind kind, node_id id, std::int64_t most) -> duration {
         const duration from = d.percent(70) ? 1s : at - d.ms(0, 500);
         return 1ms * (put(s, from, kind, id).amount = heavy_tailed(most, d));
@@ -102,7 +101,6 @@ void aim_at_slow_changes(schedule& s, dice& d) {
 // Leases are 1 to 2 s here.
 void aim_beyond_envelope(schedule& s, dice& d) {
     s = random_schedule(d.next(), *find_mix(d.one_of({"general", "network", "switchover"})));
-    if (d.percent(20)) put(s, 500ms, fault_kind::older_peers);
     for (auto left = d.between(1, 5); left > 0; --left) {
         const fault_kind kind = d.one_of({fault_kind::far_host, fault_kind::slow_fsync});
         const node_id id = any_host(s, d);

@@ -9,12 +9,6 @@ namespace repld::sim {
 void world::send_message(host& from, send s) {
     check_answer(from, s.body);
     if (ended_) return;
-    if (from.arranged.older_release) {
-        if (auto* m = std::get_if<prevote_answer>(&s.body)) m->origin.reset();
-        if (auto* m = std::get_if<promise_answer>(&s.body)) m->origin.reset();
-        if (auto* m = std::get_if<grant_answer>(&s.body)) m->shown.reset();
-    }
-    if (older_peers_) s.from.write_ms = 0;
     std::size_t receivers = 0;
     for (const host& to : hosts_) receivers += to.id == s.to && to.on ? 1 : 0;
     for (host& to : hosts_) {

@@ -100,7 +100,6 @@ enum class fault_kind {
     // R53. Without `lasts` the first two go on through the calm.
     far_host,       // round trips to a take up to `amount` ms more
     slow_fsync,     // each one on a takes up to `amount` ms
-    older_peers,    // from now on nobody learns round trips, or the write times of others
     expect_steady,  // from now on no running primary may be fenced, and no switchover may fail
     // R54. The record that a got `amount` ms ago turns invalid, and with it all after it. Replay
     // finds that out, or a start; after `lasts` a restartpoint has passed it.

@@ -43,7 +43,7 @@ void world::measure_links(host& h) {
             continue;
         }
         h.daemon.linked.insert(peer.id);
-        if (older_peers_ || quiet_network_) continue;
+        if (quiet_network_) continue;
         const duration time = what_.delay_max + std::min(round_trip(h, peer), round_trip(h, peer));
         if (std::max(time, h.daemon.core->speeds().round_trip(peer.id)) >= pace::long_link)
             feed(h, link_measured{peer.id, time});
@@ -60,7 +60,7 @@ void world::check_steady(const host& h, const action& a) {
     } else if (const auto* said = std::get_if<note>(&a)) {
         if (said->name == "switchover_undone") find(checker::availability, said->text);
         // Without measurements a slow target looks like a silent one.
-        if (said->name == "elected" && successor_ != 0 && successor_ != h.id && !older_peers_)
+        if (said->name == "elected" && successor_ != 0 && successor_ != h.id)
             find(checker::availability, h.name + " overtakes the target of a switchover");
     }
     if (h.guard.firing && h.pg.is == condition::primary)

@@ -84,7 +84,6 @@ constexpr std::array<fault_form, static_cast<std::size_t>(k::count_)> forms{{
     {k::repairs_diverge, "repairs_diverge", o::node, o::none, m::number, false},
     {k::far_host, "far_host", o::node, o::none, m::milliseconds, true},
     {k::slow_fsync, "slow_fsync", o::node, o::none, m::milliseconds, true},
-    {k::older_peers, "older_peers", o::none, o::none, m::none, false},
     {k::expect_steady, "expect_steady", o::none, o::none, m::none, false},
     {k::damage_wal, "damage_wal", o::node, o::none, m::milliseconds, true},
     {k::narrow_stream, "narrow_stream", o::node, o::none, m::number, true},

@@ -71,7 +71,6 @@ constexpr auto server_rules = std::to_array<rule_name>({
     {rule::unsure_asks_everybody, "unsure_asks_everybody"},
     {rule::new_ballot_after_consent, "new_ballot_after_consent"},
     {rule::timelines_from_register, "timelines_from_register"},
-    {rule::timelines_leave_gaps, "timelines_leave_gaps"},
     {rule::strayed_is_cloned, "strayed_is_cloned"},
     {rule::mark_counts, "mark_counts"},
     {rule::paused_elects_nobody, "paused_elects_nobody"},

@@ -95,7 +95,6 @@ std::string machines(const fault& f) {
             return "the wall clock of " + a + " jumps by " + ms_text(f.amount);
         case fault_kind::far_host: return "round trips to " + a + " take " + ms_text(f.amount);
         case fault_kind::slow_fsync: return "an fsync on " + a + " takes " + ms_text(f.amount);
-        case fault_kind::older_peers: return "peers report no speeds";
         case fault_kind::expect_steady: return "a healthy primary must keep its lease";
         case fault_kind::narrow_stream:
             return a + " receives at most " + std::to_string(f.amount) + " kB of WAL a second";

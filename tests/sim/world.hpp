@@ -380,7 +380,6 @@ private:
     random_stream people_{};
     random_stream wal_chance_{};
     random_stream pace_chance_{seed_of(what_.seed, purpose::pace)};
-    bool older_peers_ = false;
 
     slot_pool<std::pair<std::uint8_t, message_received>> messages_;   // with the sending machine
     slot_pool<std::pair<server_observation, std::uint32_t>> sights_;  // with daemon_room::changes

@@ -83,7 +83,7 @@ def node_has_one_door(tree):
 MESSAGE_COMPARISON = re.compile(
     r"(?:\.|->)(?:message|hint|detail|reason|failure|text)\s*"
     r"(?:\.(?:r?find|starts_with|ends_with)\((?!')|[!=]=\s*(?!nullptr|[\w.>-]*[.>](?:message|hint|detail|reason|text)\b)[\w\"])")
-MESSAGE_EXCUSE = re.compile(r"// (older peer|outside text|stored format|display only)")
+MESSAGE_EXCUSE = re.compile(r"// (outside text|stored format|display only)")
 REPAIR_ADVICE = re.compile(r"replctl (?:standby clone|node rejoin --allow)")
 # Besides the owner: examples in --help, and the option that a clone without enough space needs.
 REPAIR_ADVISERS = ("lib/core/next_step.cpp", "cli/commands/standby/rejoin.cpp", "lib/postgres/clone/staging.cpp")

@@ -35,7 +35,7 @@ class Code(RuleTest):
         self.assertEqual(self.found(rules_code.node_has_one_door), ["daemon/a.cpp:2"])
 
     def test_messages_are_not_compared(self):
-        self.write("daemon/a.cpp", 'why.hint == clone_hint;\ne.message.find("x");\n// older peer\ne.message == "x";\n\na.text != b.text;\n')
+        self.write("daemon/a.cpp", 'why.hint == clone_hint;\ne.message.find("x");\n// outside text\ne.message == "x";\n\na.text != b.text;\n')
         self.assertEqual(self.found(rules_code.wording_decides_nothing), ["daemon/a.cpp:1", "daemon/a.cpp:2"])
 
     def test_a_clone_is_advised_in_one_place(self):

@@ -176,7 +176,7 @@ struct dsn_options {
     bool pools = false;
 };
 
-// A daemon that is too old to know the request leaves the default timings, and no poolers.
+// Without the local daemon: the default timings, and no poolers.
 api::client_facts ask_client_facts(const session& s) {
     const auto host = load_host_settings(s.config_file);
     if (host)
@@ -191,8 +191,8 @@ api::client_facts ask_client_facts(const session& s) {
             .degrade_delay_ms = defaults.degrade_delay / std::chrono::milliseconds(1)};
 }
 
-// The nodes' addresses in the client network, by name. Empty if there is no such network, or if the
-// daemon is too old to know the request.
+// The nodes' addresses in the client network, by name. Empty if there is no such network, or
+// without the local daemon.
 api::client_addresses client_network(const session& s) {
     const auto host = load_host_settings(s.config_file);
     if (!host) return {};

@@ -153,7 +153,7 @@ void add_cluster_parameters(CLI::App* group, command& chosen) {
         app->add_option("VALUE", "its new value; write a list as one argument, with commas");
     app->add_flag("--reset", request->reset, "remove it from postgresql.auto.conf");
     app->add_flag("--skip-unavailable", request->skip_unavailable,
-                  "change the other nodes even if some are down or run an older repld");
+                  "change the other nodes even if some are down");
     app->add_flag("--dry-run", request->dry_run, "run the checks without changing anything");
     app->callback([request, value, &chosen] {
         if (value->count() > 0) request->value = value->results().front();

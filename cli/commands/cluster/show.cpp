@@ -142,13 +142,10 @@ void show_table(const session& s, const api::cluster_report& report) {
     const colours use = s.out.stdout_colours;
     s.out.print(node_table(report));
     s.out.print("\n");
-    // The warnings give the reason of a node that is not streaming, or the cause behind it. Those
-    // of an older daemon may not.
+    // The warnings give the reason of a node that is not streaming, or the cause behind it.
     const bool explained =
         std::any_of(report.warnings.begin(), report.warnings.end(),
-                    [](const auto& warning) { return warning.check != "repld versions"; }) &&
-        std::any_of(report.nodes.begin(), report.nodes.end(),
-                    [](const member_report& node) { return !node.repld_version.empty(); });
+                    [](const auto& warning) { return warning.check != "repld versions"; });
     for (const member_report& node : report.nodes)
         if (!node.reason.empty() && (node.streaming == true || !explained))
             s.out.print(fmt::format("{}: {}\n", node.name, node.reason));

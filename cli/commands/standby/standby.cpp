@@ -104,7 +104,6 @@ exit_code run_promote(session& s, promote_options options) {
         if (sure != exit_code::done) return sure;
     }
     progress_display display(isatty(STDERR_FILENO) == 1);
-    // A daemon of an older release reports no progress.
     const duration silence = options.wait.value_or(api::wait_default) + std::chrono::seconds(15);
     auto [code, answer] = ask(s, question, {silence, silence}, &display);
     if (!answer) return code;

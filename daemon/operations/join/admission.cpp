@@ -122,9 +122,6 @@ task<result<api::admission>> begin_join(const admission_context& ctx,
                                         const api::join_begin_request& request) {
     const cluster_service& cluster = ctx.cluster;
     const member& joiner = request.joiner;
-    if (const auto old =
-            why_too_old(cluster.state(), request.knows_upgrades, request.knows_placement))
-        co_return *old;
     const auto replaced = find_predecessor(ctx, joiner, request.replace_member);
     if (!replaced) co_return replaced.error();
     if (!cluster.view().writable)
@@ -209,21 +206,6 @@ task<result<api::committed>> finish_join(const admission_context& ctx,
 }
 
 }  // namespace
-
-std::optional<error> why_too_old(const cluster_state* state, bool knows_upgrades,
-                                 bool knows_placement) {
-    if (!knows_placement && state != nullptr && state->uses_placement())
-        return error{errc::refused, "this version of repld is too old for the cluster",
-                     "The cluster uses survive = location, a drained node, or a node with "
-                     "synchronous or reads off, which this version would ignore.",
-                     "Install the same version of repld as on the other members."};
-    if (knows_upgrades || state == nullptr || !state->upgraded) return std::nullopt;
-    return error{errc::refused, "this version of repld is too old for the cluster",
-                 fmt::format("PostgreSQL was upgraded to version {} with \"replctl cluster "
-                             "upgrade\", which this version of repld does not support.",
-                             state->upgraded->version),
-                 "Install the same version of repld as on the other members."};
-}
 
 void add_admission_commands(command_table& table, const admission_context& ctx) {
     table.add<api::join_begin_request>(begin_join, ctx);

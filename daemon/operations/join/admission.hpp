@@ -17,9 +17,4 @@ struct admission_context : node_services {
 
 void add_admission_commands(command_table& table, const admission_context& ctx);
 
-// R40: a daemon that does not know of major upgrades may not be a member after one. The same holds
-// for `survive` and the newer attributes of members while they are in use.
-[[nodiscard]] std::optional<error> why_too_old(const cluster_state* state, bool knows_upgrades,
-                                               bool knows_placement);
-
 }  // namespace repld

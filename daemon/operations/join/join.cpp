@@ -114,8 +114,6 @@ api::join_begin_request admission_request(const join_context& ctx,
     api::join_begin_request begin{.joiner = ctx.cluster.own_member(),
                                   .from = request.copy.from,
                                   .replace_member = request.replace_member,
-                                  .knows_upgrades = true,
-                                  .knows_placement = true,
                                   .wants_files = ctx.server != nullptr,
                                   .dry_run = request.dry_run};
     if (ctx.proofs.certificate()) begin.certificate = ctx.proofs.certificate()->texts.certificate;
@@ -186,7 +184,6 @@ task<result<void>> follow_admission(const join_context& ctx, const api::admissio
     co_return co_await prepare_server(ctx, admitted, run);
 }
 
-// An older leader does not know the request, and keeps the WAL for a day.
 task<void> cancel_join(const join_context& ctx, const api::join_options& request) {
     const api::join_cancel_request cancel{ctx.cluster.own_member()};
     const auto done =
@@ -201,7 +198,6 @@ task<result<void>> become_member(const join_context& ctx, const api::admission& 
                                  const join_run& run) {
     const api::join_options& request = run.request;
     enter_cluster enter;
-    // Older peers ignore `diverged`, and distrust all but the first timeline.
     if (!run.divergence.empty())
         enter.origin = {.proven = 1, .shown = run.timeline, .diverged = true};
     else if (ctx.server != nullptr && !admitted.history.empty())
@@ -347,9 +343,6 @@ task<join_reply> join_cluster(const join_context& ctx, node_role role,
     const auto admitted =
         co_await ask_cluster(ctx, begin, request.address, request.token, join_begin_limit);
     if (!admitted) co_return admitted.error();
-    if (begin.upstream && !admitted->upstream)
-        co_return error{errc::refused, "the primary does not support --upstream",
-                        "It is running an older version of repld.", "Join without --upstream."};
     if (listed && admitted->is_member && request.if_needed) co_return nothing_to_do(ctx);
     if (listed && admitted->is_member) co_return already_a_member(ctx);
     const auto ready = co_await follow_admission(ctx, *admitted, run);

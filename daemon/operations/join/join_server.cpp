@@ -327,8 +327,7 @@ error not_streaming(const std::string& leader, const postgres::observation& seen
 // a backup may have followed another server through the archive. False: it cannot be compared.
 task<result<bool>> verify_wal_up_to(server_service& server, const api::admission& admitted,
                                     std::string conninfo, wal_position end, join_run& run) {
-    if (admitted.history.empty()) co_return true;  // an older leader; the member compares it later
-    if (end.timeline == 0 || !end.end.valid()) co_return false;
+    if (admitted.history.empty() || end.timeline == 0 || !end.end.valid()) co_return false;
     const auto same = co_await postgres::has_same_wal(
         server.instance(), postgres::under_name(conninfo, postgres::copy_name), end,
         admitted.history.front().timeline, platform::boot_now() + wal_search_limit);

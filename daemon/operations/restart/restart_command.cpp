@@ -14,7 +14,6 @@
 #include "services/commit_waits.hpp"
 #include "services/gather.hpp"
 #include "services/limits.hpp"
-#include "services/releases.hpp"
 
 namespace repld {
 
@@ -218,21 +217,10 @@ task<restart_reply> handle_restart(const switchover_context& ctx, api::restart_r
     co_return reply;
 }
 
-// An older primary would ignore the option.
-std::optional<error> check_restart_options(const node_services& ctx,
-                                           api::restart_request& request) {
-    if (!request.allow_degraded || ctx.cluster.leader() == 0) return std::nullopt;
-    auto why = require_release(ctx.cluster, ctx.peers, {"--allow-degraded", release_id::v0_5},
-                               ctx.cluster.leader());
-    if (why) why->hint += " Or use --force instead.";
-    return why;
-}
-
 }  // namespace
 
 void add_restart_command(command_table& table, const switchover_context& ctx) {
     table.add<api::restart_request>(handle_restart, ctx);
-    table.before_forwarding<api::restart_request>(check_restart_options, ctx);
 }
 
 }  // namespace repld

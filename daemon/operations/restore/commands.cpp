@@ -7,7 +7,6 @@
 #include "operations/restore/reports.hpp"
 #include "services/commit_waits.hpp"
 #include "services/limits.hpp"
-#include "services/releases.hpp"
 
 namespace repld {
 
@@ -188,10 +187,6 @@ task<restore_reply> handle_restore(restore_context& context, const create_contex
         co_return error{errc::refused, "this host is not in a cluster", "",
                         "Use --new-cluster NAME to create one from the backup, or --inspect to "
                         "start a separate read-only server."};
-    if (request.to && request.to->latest && context.cluster.leader() != 0)
-        if (auto why = require_release(context.cluster, context.peers,
-                                       {"--to latest", release_id::v0_4}, context.cluster.leader()))
-            co_return std::move(*why);
     if (!context.cluster.leads())
         co_return co_await context.peers.forward_to_leader(request, call, in_place_limit);
     co_return co_await restore_in_place(context, request, call);

@@ -182,7 +182,7 @@ task<std::optional<duration>> wait_for_commits(const node_services& ctx, node_id
     duration asked_after{};
     for (;;) {
         const auto reply = co_await ctx.peers.call(to, request, commit_limit);
-        // An older release does not know the request.
+        // The previous release does not know the request.
         if (!reply && reply.answered) co_return duration::zero();
         if (reply && reply->waited) co_return asked_after + *reply->waited;
         if (!reply || ctx.cluster.leader() != to || platform::boot_now() >= deadline)
@@ -212,13 +212,7 @@ task<switchover_reply> watch_switchover(const switchover_context& ctx, node_id t
     const auto blocked = co_await wait_for_commits(ctx, to, limit.at(), steps);
     const duration outage = *interrupted + blocked.value_or(platform::boot_now() - writable_at);
     const auto has_vote = [&cluster] { return !single_vote_is_moving(*cluster.state()); };
-    bool vote_stays = false;  // a primary of an older release does not move it
-    if (!has_vote()) {
-        const survey found = co_await survey_members(cluster, ctx.peers);
-        vote_stays = found.reports.contains(to) && found.reports.at(to).outdated;
-    }
-    bool moved = vote_stays;
-    if (!moved) moved = co_await cluster.changes.until(has_vote, limit.at());
+    const bool moved = co_await cluster.changes.until(has_vote, limit.at());
     if (!moved)
         co_return error{errc::timed_out,
                         fmt::format("{} is the primary but has no vote yet", target),

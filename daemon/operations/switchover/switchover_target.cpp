@@ -217,8 +217,6 @@ task<result<switchover_view>> examine_switchover(const switchover_context& ctx,
     const node_status* const target = ctx.peers.status(asked.to);
     if (target == nullptr) co_return view;
     view.takeover = target->takeover;
-    if (const auto defect = defect_of(*target); defect && !view.takeover)
-        view.takeover = api::obstacles{*defect};
     for (const diagnostic& t : target->troubles)
         if (t.check == "programs") view.wrong_programs[asked.to] = {t.text, t.hint};
     co_return view;

@@ -194,13 +194,11 @@ private:
 
     void rehearsal(const member& m, const result<api::upgrade_host_facts>& answer) {
         const std::string name = quoted_name(&state_, m.id);
-        if (!answer || !answer->rehearsed)
-            return add(
-                "new_server", answer ? check_verdict::warning : check_verdict::blocked,
-                fmt::format(
-                    "could not test whether PostgreSQL {} starts on {}: {}", v_.to, name,
-                    answer ? "it is running an older version of repld" : answer.error().message),
-                answer ? "" : "Fix that, or use --force to upgrade without the test.");
+        if (!answer)
+            return add("new_server", check_verdict::blocked,
+                       fmt::format("could not test whether PostgreSQL {} starts on {}: {}", v_.to,
+                                   name, answer.error().message),
+                       "Fix that, or use --force to upgrade without the test.");
         if (!answer->start_failure.empty())
             return add("new_server", check_verdict::refused,
                        fmt::format("PostgreSQL {} does not start with the configuration of {}: {}",

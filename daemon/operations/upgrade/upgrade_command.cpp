@@ -118,7 +118,6 @@ private:
         view_.old = co_await query_old_server(node_.host);
         api::upgrade_facts_request request{target_};
         if (view_.old) request.extensions = view_.old->extensions;
-        for (const auto& each : request.extensions) request.extension_names.push_back(each.first);
         std::vector<node_id> members;
         for (const member& m : node_.cluster.state()->members) members.push_back(m.id);
         co_await ask(std::move(members), std::move(request), view_.hosts);

@@ -181,7 +181,6 @@ void compare_extensions(const fs::path& directory, const api::extension_versions
 
 task<void> add_extensions(const node_services& node, api::upgrade_facts_request request,
                           host_facts& facts) {
-    for (const std::string& name : request.extension_names) request.extensions.try_emplace(name);
     process::command pg_config(
         {(fs::path(facts.programs) / "pg_config").string(), "--sharedir", "--pkglibdir"});
     const auto printed = co_await process::run_command(std::move(pg_config), upgrade_facts_limit);

@@ -208,14 +208,11 @@ bool changes::change_voters() {
 
 bool changes::note_timelines() {
     const cluster_state& agreed = *rounds_.committed();
-    node_set consecutive;
     timeline_id shown = agreed.shown;
     timeline_id contested = agreed.contested;
     for (const member& m : agreed.members) {
-        const std::optional<timeline_id> told = rounds_.report_of(m.id).shown;
-        if (rounds_.has_answered(m.id) ? told.has_value() : agreed.consecutive.contains(m.id))
-            consecutive.insert(m.id);
-        if (told > agreed.last_timeline()) shown = std::max(shown, *told);
+        const timeline_id told = rounds_.report_of(m.id).shown;
+        if (told > agreed.last_timeline()) shown = std::max(shown, told);
         contested = std::max(contested, rounds_.report_of(m.id).strayed);
     }
     timeline_id tainted = agreed.tainted;
@@ -226,11 +223,10 @@ bool changes::note_timelines() {
         else if (tainted == agreed.last_timeline())
             tainted = 0;
     }
-    if (agreed.switchover || (consecutive == agreed.consecutive && shown == agreed.shown &&
-                              contested == agreed.contested && tainted == agreed.tainted))
+    if (agreed.switchover ||
+        (shown == agreed.shown && contested == agreed.contested && tainted == agreed.tainted))
         return false;
     cluster_state next = agreed;
-    next.consecutive = std::move(consecutive);
     next.shown = shown;
     next.contested = contested;
     next.tainted = tainted;

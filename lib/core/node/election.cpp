@@ -644,7 +644,6 @@ void election::win(const candidacy& c, const accepted_value& basis) {
     value.paused.reset();      // only an operator's override gets here with one
     value.switchover.reset();  // an election ends every plan
     keep_as_member(value);
-    value.consecutive.insert(config_.id);
     if (value.sync && !in_force(rule::elected_keeps_set)) {
         // The mutant: S shrinks to the nodes that promised.
         std::erase_if(value.sync->members, [&](node_id id) {

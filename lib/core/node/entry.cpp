@@ -68,7 +68,7 @@ void entry::request(std::uint64_t id, const create_cluster& r) {
     value.version = 1;
     value.leader = config_.id;
     value.members = {r.self};
-    value.voters = value.consecutive = {config_.id};
+    value.voters = {config_.id};
     value.settings = r.settings;
     value.timelines = {{r.position.timeline, 0, lsn{}, {term, config_.id}}};
     leader_.found(id, std::move(value));

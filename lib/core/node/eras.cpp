@@ -63,21 +63,6 @@ eras::eras(outbox& out, standing& role, others& heard, const rounds& rounds, rei
       rounds_(rounds),
       reign_(reign) {}
 
-// A release without eras drops them from the values it stores. Its members are taken to be in this
-// node's era, and their values get it back.
-era_id eras::era_of(message_received& m) const {
-    const cluster_state& own = *durable_.state();
-    auto* offer = std::get_if<accept>(&m.body);
-    if (m.from.era) return offer != nullptr ? offer->value.era() : *m.from.era;
-    const auto lost = own.lost_members();
-    if (std::any_of(lost.begin(), lost.end(), [&](const auto& l) { return l.id == m.from.from; }))
-        return {};
-    if (offer != nullptr) offer->value.forced = own.forced;
-    if (auto* value = value_in(m.body); value != nullptr && *value)
-        (*value)->value.forced = own.forced;
-    return own.era();
-}
-
 era_notice eras::notice_from(const cluster_state* value, node_id id, era_id era) const {
     if (const member* m = value->find(id)) return {std::move(era), m->name, m->address};
     return {std::move(era), quoted_name(nullptr, id), {}};
@@ -92,10 +77,10 @@ bool eras::admits(message_received& m) {
     }
     const cluster_state* own = durable_.state();
     if (own == nullptr || !in_force(rule::eras)) return true;
-    era_id theirs = era_of(m);
+    const auto* offer = std::get_if<accept>(&m.body);
+    era_id theirs = offer != nullptr ? offer->value.era() : m.from.era;
     const era_id mine = own->era();
     if (theirs == mine && !durable_.other_era) return true;
-    const auto* offer = std::get_if<accept>(&m.body);
     learn(notice_from(offer != nullptr ? &offer->value : own, m.from.from, theirs),
           offer != nullptr || std::holds_alternative<heartbeat>(m.body));
     if (value_in(m.body) != nullptr || std::holds_alternative<grant_answer>(m.body)) {

@@ -19,7 +19,6 @@ public:
     void time_passes();
 
 private:
-    [[nodiscard]] era_id era_of(message_received& m) const;
     [[nodiscard]] era_notice notice_from(const cluster_state* value, node_id id, era_id era) const;
     void learn(const era_notice& heard, bool expected);
 

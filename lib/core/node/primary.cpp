@@ -340,9 +340,7 @@ std::optional<node_id> primary::fastest_alternative(const std::optional<wal_posi
     std::optional<node_id> best;
     for (const member& m : value.members) {
         const auto report = rounds_.report_of(m.id);
-        // An older release reports no position to a leader that has been writable.
-        const bool fits = report.position ? has_enough(*report.position) : !report.shown && !least;
-        if (!is_available(m) || !fits) continue;
+        if (!is_available(m) || !report.position || !has_enough(*report.position)) continue;
         if (!best || report.replay_time < rounds_.report_of(*best).replay_time) best = m.id;
     }
     return best;

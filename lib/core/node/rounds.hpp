@@ -95,7 +95,7 @@ public:
         std::optional<wal_position> position{};  // as in grant_answer
         unsigned slot_readiness = 0;
         fitness fit = fitness::unknown;
-        std::optional<timeline_id> shown{};
+        timeline_id shown = 0;
         bool stops = false;
         timeline_id strayed = 0;
         bool cannot_promise = false;

@@ -141,13 +141,8 @@ bool voter::needs_no_position() const {
            (durable_.is_out_of_service() && in_force(rule::votes_without_server));
 }
 
-// Releases before 0.3 count such a promise for an S without slack. `consecutive` proves 0.4.
 bool voter::may_abstain() const {
-    const cluster_state* s = durable_.state();
-    return s != nullptr && in_force(rule::votes_without_server) &&
-           (!s->sync || std::ranges::all_of(s->members, [s](const member& m) {
-               return m.role != node_role::data || s->consecutive.contains(m.id);
-           }));
+    return durable_.state() != nullptr && in_force(rule::votes_without_server);
 }
 
 // R15. In synchronous mode a stopped server's WAL is no reason to refuse either: the candidate
@@ -721,10 +716,8 @@ bool voter::may_stop() const {
     if (!stops_at_ || now_ >= *stops_at_) return true;
     if (!out_.is_durable(stop_sequence_)) return false;
     const std::optional<contact>& leader = others_.leader();
-    // A leader of an older release never confirms.
     return !leader || leader->leader == config_.id || !others_.leader_claims() ||
-           durable_.state() == nullptr || !durable_.state()->consecutive.contains(leader->leader) ||
-           leader->report.may_stop.contains(config_.id);
+           durable_.state() == nullptr || leader->report.may_stop.contains(config_.id);
 }
 
 void voter::note_closed(const ballot& closed) {

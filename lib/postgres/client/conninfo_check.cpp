@@ -39,17 +39,13 @@ std::string what_is_wrong_with_host(const std::string& host) {
 
 }  // namespace
 
-result<void> check_conninfo_syntax(const std::string& text) {
-    const auto parsed = conninfo::parse(text);
-    if (parsed) return {};
-    const error& e = parsed.error();
-    return error{e.code, e.detail.empty() ? e.message : e.message + ": " + e.detail};
-}
-
 result<void> check_conninfo(const std::string& text) {
     if (has_slash_in_password(text)) return error{errc::configuration, percent_encode};
     const auto parsed = conninfo::parse(text);
-    if (!parsed) return check_conninfo_syntax(text);
+    if (!parsed) {
+        const error& e = parsed.error();
+        return error{e.code, e.detail.empty() ? e.message : e.message + ": " + e.detail};
+    }
     // Beside hostaddr, the host is only a name for authentication.
     const auto address = parsed->get("hostaddr").value_or("");
     std::istringstream hosts(address.empty() ? parsed->get("host").value_or("") : address);

@@ -9,8 +9,6 @@
 namespace repld::postgres {
 
 // libpq can parse it.
-[[nodiscard]] result<void> check_conninfo_syntax(const std::string& text);
-
 // Also refuses hosts and ports that libpq parses but can never connect to.
 [[nodiscard]] result<void> check_conninfo(const std::string& text);
 

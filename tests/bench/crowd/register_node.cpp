@@ -50,7 +50,7 @@ net::mesh_callbacks register_node::callbacks() {
         own.boot = boot_;
         own.machine_id = machine_of(cluster_, id_);
         own.advertise = "127.0.0.1:" + std::to_string(port_of(id_));
-        own.program_version = "crowd";
+        own.program_version = "1.0";
         return own;
     };
     calls.own_key = [this] { return std::optional(net::make_psk(cluster_.key)); };
@@ -226,7 +226,7 @@ void register_node::tell_status() {
     s.term = core_.durable().promise.to.term;
     s.leader = s.leads ? id_ : other_->id_;
     s.server_version = 170002;
-    s.program_version = "crowd";
+    s.program_version = "1.0";
     if (core_.state() == nullptr) return;
     const auto due = rounds_.due(s, *core_.state(), platform::boot_now());
     if (!due.empty()) mesh_.send(due, net::json{{"status", encode(s)}});

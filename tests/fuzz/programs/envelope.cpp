@@ -2,6 +2,7 @@
 // Input: the payload of a frame.
 #include "net/envelope.hpp"
 
+#include "api/error_codec.hpp"
 #include "fuzz.hpp"
 #include "net/hello.hpp"
 
@@ -20,19 +21,17 @@ void try_hello(const net::json& body) {
     const auto again = net::decode_hello(wire);
     require(again.has_value(), "an encoded hello is understood");
     require(net::encode_hello(*again).dump() == wire.dump(), "a hello comes back as it was");
-    // Earlier versions send none of these: without "protocol_oldest" a hello speaks one version
-    // only.
     for (const auto& [key, value] : wire.items())
-        require(body.contains(key) || key == "protocol_oldest" || key == "knows_upgrades" ||
-                    key == "asks_for_status" || key == "knows_placement",
+        require(body.contains(key) || key == "protocol_oldest" || key == "quiet_seconds" ||
+                    key == "knows_upgrades" || key == "asks_for_status" || key == "knows_placement",
                 "a hello is not guessed where a field is missing");
 }
 
 void try_error(const net::json& body) {
-    const auto failure = net::decode_error(body);
+    const auto failure = api::decode_error(body);
     require(!failure.message.empty(), "an error always says something");
-    const auto wire = net::encode_error(failure);
-    require(net::encode_error(net::decode_error(wire)) == wire, "an error comes back as it was");
+    const auto wire = api::encode_error(failure);
+    require(api::encode_error(api::decode_error(wire)) == wire, "an error comes back as it was");
 }
 
 }  // namespace

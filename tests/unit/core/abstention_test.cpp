@@ -175,18 +175,6 @@ TEST_CASE("R15 a server that is down and may have gone back is not taken for an 
     CHECK(w.count_said("elected") == 0);
 }
 
-TEST_CASE("R15 beside an older release, a synchronous cluster gets no vote without a position") {
-    script w({.data = 3});
-    w.at(2).arranged.older_release = true;
-    begin_with_standbys(w, 1);
-    break_server(w, 3);
-    w.run_for(20s);
-    REQUIRE_FALSE(w.value(3).consecutive.contains(2));
-    w.power_off(1);
-    w.run_for(20s);
-    CHECK(w.core(3).durable().promise.to.node == 1);
-}
-
 TEST_CASE("R15 the unconfirmed WAL of a stopped primary blocks no synchronous standby") {
     script w({.data = 2, .witnesses = 1});
     begin_with_standbys(w, 1);

@@ -38,14 +38,6 @@ TEST_CASE("forecast: what is not known is not promised") {
     REQUIRE(forecast_loss(input, {1}).verdict == loss_verdict::automatic);
     REQUIRE(forecast_loss(input, {1}).loss == commit_loss::none);
 
-    SECTION("one standby of an older release does not matter, two do") {
-        input.outdated = {2};
-        CHECK(forecast_loss(input, {1}).verdict == loss_verdict::automatic);
-        CHECK(forecast_loss(input, {1}).successor == 2);
-        input.outdated = {2, 3};
-        CHECK(forecast_loss(input, {1}).verdict == loss_verdict::unknown);
-        CHECK(forecast_loss(input, {1}).obstacle == loss_obstacle::outdated_release);
-    }
     SECTION("the primary has a newer cluster state") {
         ++input.nodes[1].version;
         CHECK(forecast_loss(input, {1}).obstacle == loss_obstacle::stale_state);

@@ -32,19 +32,6 @@ TEST_CASE("R26 an archive that does not answer costs one number, and no second e
     CHECK_SAFE(w);
 }
 
-TEST_CASE("R26 the gaps end when the last member has been upgraded") {
-    script w({2, 1, {}, 1});
-    w.at(3).arranged.older_release = true;
-    w.create_and_join_all();
-    CHECK(replace_primary(w) == 3);
-    w.power_on(1);
-    w.at(3).arranged.older_release = false;
-    REQUIRE(w.run_until([&] { return w.all_stream(); }, 60s));
-    w.run_for(3s);
-    CHECK(replace_primary(w) == 4);
-    CHECK_SAFE(w);
-}
-
 TEST_CASE("R26 a number that a member has shown is not assigned, even while it is away") {
     const auto assigned = [] {
         script w({3, 2, {}, 1});

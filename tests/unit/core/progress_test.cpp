@@ -19,7 +19,6 @@ struct slow_leader {
     lone_node n{stored(2)};
     duration replay_of_1{};
     std::optional<wal_position> position_of_1{};
-    bool is_older_release = false;
 
     [[nodiscard]] bool is_fenced() const { return n.last_task<fence_server>() != nullptr; }
     void answer() {
@@ -27,7 +26,6 @@ struct slow_leader {
         n.grant_as(1, [this](grant_answer& m) {
             m.replay_ms = static_cast<std::uint64_t>(replay_of_1 / 1ms);
             m.position = position_of_1;
-            if (!is_older_release) m.shown = 0;
         });
     }
     void see_for(duration time, const server_observation& seen) {
@@ -134,13 +132,6 @@ TEST_CASE("R42: a crash recovery that advances is abandoned only for a faster st
         l.position_of_1 = at_lsn(5000);
         l.see_for(3min, working(server_state::starting, true));
         CHECK_FALSE(l.is_fenced());
-    }
-    SECTION("the standby runs a release that reports no position") {
-        l.replay_of_1 = 0s;
-        l.position_of_1.reset();
-        l.is_older_release = true;
-        l.see_for(2s, working(server_state::starting, true));
-        CHECK(l.is_fenced());
     }
     SECTION("recovery stalls") {
         l.see_for(55s, working(server_state::starting, false));

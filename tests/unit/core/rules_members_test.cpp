@@ -289,22 +289,3 @@ TEST_CASE("R24, R25 whoever follows another leader is unsure no more") {
     n.receive(1, lone_node::heartbeat_of(1, 1, 1, true));
     CHECK_FALSE(n.daemon.durable().data_unsure);
 }
-
-TEST_CASE(
-    "R26 beside an older release, the register leaves out the number of a promotion by hand") {
-    const auto the_same = [] {
-        script w({3, 0, {}, 1});
-        w.at(3).arranged.older_release = true;
-        w.create_and_join_all();
-        w.cut(3);
-        w.promote_by_hand(3);
-        const timeline_id taken = w.position(3).timeline;
-        w.crash_postmaster(1);
-        const auto given = [&] {
-            return w.leader() == 0 ? 0 : w.value(w.leader()).last_timeline();
-        };
-        REQUIRE(w.run_until([&] { return given() > 1; }, 30s));
-        return given() == taken;
-    };
-    CHECK(holds_and_is_needed(rule::timelines_leave_gaps, the_same));
-}

@@ -110,8 +110,6 @@ TEST_CASE_METHOD(advice_fixture, "advice: a restart gets the options that it nee
           R"("replctl node service --action restart --force" on "n2")");
     CHECK(repair_facts(snapshot(), 2).commits_need_it);
     CHECK_FALSE(repair_facts(snapshot(), 3).commits_need_it);
-    statuses[1].program_version = "0.4.0";
-    CHECK(next("cluster restart") == R"("replctl cluster restart --force")");
 }
 
 TEST_CASE_METHOD(advice_fixture, "advice: a restart is not advised while it would be refused") {

@@ -70,8 +70,6 @@ TEST_CASE("a wrong password has one remedy, whatever the language of the server"
     const std::string remedy = remedy_of(english);
     CHECK(remedy.find("replctl cluster password") != std::string::npos);
     CHECK(remedy_of(german) == remedy);
-    // An earlier daemon sends the text alone.
-    CHECK(remedy_of({false, english.failure}) == remedy);
 }
 
 TEST_CASE("a missing line of pg_hba.conf is told, whatever the language of the server") {

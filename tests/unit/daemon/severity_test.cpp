@@ -96,13 +96,12 @@ TEST_CASE("every severity of a host's finding reaches every reader") {
     }
 }
 
-TEST_CASE("a finding of an older release keeps its meaning") {
-    CHECK(api::decode<diagnostic>({{"text", "t"}})->severity == severity_level::critical);
-    CHECK_FALSE(api::decode<diagnostic>({{"text", "t"}, {"advisory", true}})->is_problem());
+TEST_CASE("the documented fields advisory and verdict follow from the severity") {
     CHECK(api::encode(diagnostic{.severity = severity_level::notice})["advisory"] == true);
-    for (const char* word : {"ok", "warning", "problem", "unknown"})
-        CHECK(api::name_of(api::decode<api::doctor_finding>({{"verdict", word}})->verdict()) ==
-              word);
+    CHECK_FALSE(api::encode(diagnostic{}).contains("advisory"));
+    api::doctor_finding found;
+    found.severity = severity_level::critical;
+    CHECK(api::encode(found)["verdict"] == "problem");
 }
 
 TEST_CASE_METHOD(severity_fixture, "an announced reboot is a notice until it overruns") {

@@ -323,16 +323,14 @@ TEST_CASE("a member's loss and return are reported once, and short or planned ab
     CHECK(spend(1min, false).empty());
 }
 
-TEST_CASE("different builds are reported, with the settings at risk, but are no problem") {
+TEST_CASE("different builds are reported but are no problem") {
     const boot_time now{100s};
     cluster_state state = three();
-    state.settings.slot_hold = state.settings.slot_failover = true;
     status_board board = healthy(now);
     const auto announce = [&](node_id id, const char* version, const char* commit) {
         node_status s = board.last(id);
         s.program_version = version;
         s.program_commit = commit;
-        s.ready.emplace();
         board.put(s, now);
     };
     const auto mixed = [&] {
@@ -342,15 +340,12 @@ TEST_CASE("different builds are reported, with the settings at risk, but are no 
             if (w.check == "repld versions") return w.detail;
         return std::string();
     };
-    for (const node_id id : {1U, 2U, 9U}) announce(id, "0.4.0", "aaaaaaaa");
+    for (const node_id id : {1U, 2U, 9U}) announce(id, "0.7.0", "aaaaaaaa");
     CHECK(mixed().empty());
-    announce(9, "0.4.0", "bbbbbbbb");
+    announce(9, "0.7.0", "bbbbbbbb");
     CHECK(mixed().find("bbbbbbbb") != std::string::npos);
-    CHECK(mixed().find("slot_hold") == std::string::npos);
-    announce(9, "0.1.0", "");
-    CHECK(mixed().find("0.3.0") != std::string::npos);
-    CHECK(mixed().find("slot_hold") != std::string::npos);
-    CHECK(mixed().find("slot_failover") == std::string::npos);
+    announce(9, "0.6.0", "aaaaaaaa");
+    CHECK(mixed().find("0.6.0") != std::string::npos);
 }
 
 TEST_CASE("a status travels whole, and a broken one is refused") {
@@ -364,11 +359,20 @@ TEST_CASE("a status travels whole, and a broken one is refused") {
     CHECK(encode(*back) == encode(s));
     const auto whole = encode(s);
     for (const auto& [key, value] : whole.items()) {
-        // An older daemon does not tell them.
-        static const std::set<std::string> optional{
-            "guard",   "paused_ms",    "replay_age_seconds", "archived_history",  "troubles",
-            "login",   "login_hint",   "certificate",        "certificate_begin", "few_rounds",
-            "poolers", "shutting_down"};
+        static const std::set<std::string> optional{"guard",
+                                                    "paused_ms",
+                                                    "replay_age_seconds",
+                                                    "archived_history",
+                                                    "troubles",
+                                                    "login",
+                                                    "login_hint",
+                                                    "certificate",
+                                                    "certificate_begin",
+                                                    "few_rounds",
+                                                    "poolers",
+                                                    "shutting_down",
+                                                    "readiness",
+                                                    "advice"};
         if (optional.contains(key)) continue;
         auto less = whole;
         less.erase(key);

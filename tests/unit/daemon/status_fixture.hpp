@@ -26,7 +26,7 @@ struct status_fixture {
             s.id = m.id;
             s.leader = 1;
             s.state = node_status::running;
-            s.program_version = "0.5.0";
+            s.program_version = "0.7.0";
             s.role = m.id == 1   ? member_role::primary
                      : m.id == 9 ? member_role::witness
                                  : member_role::standby;

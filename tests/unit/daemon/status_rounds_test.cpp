@@ -88,21 +88,8 @@ TEST_CASE("status rounds: a lost message is made good") {
     CHECK(of_witness.due(witness, s, first_round + witness_status_rest + 1s).empty());
 }
 
-TEST_CASE(
-    "status rounds: an earlier version hears of a node in each interval, or takes it for silent") {
-    const cluster_state s = three_and_witness();
-    status_rounds rounds;
-    const node_status own = word_of(9);
-    rounds.told_all(own, first_round);
-    CHECK(rounds.pause(1s, false) == 1s);
-    CHECK(rounds.pause(1s, true) == status_rest);
-    CHECK(rounds.pause(20s, true) == 40s);
-    rounds.met(1, true);
-    rounds.met(3, false);
-    CHECK(rounds.due(own, s, first_round + 1s) == told_ids{3});
-    CHECK(rounds.due(own, s, first_round + 2s) == told_ids{3});
-    CHECK(rounds.pause(1s, true) < 3s);
-    rounds.met(3, true);  // upgraded
-    CHECK(rounds.due(own, s, first_round + 3s).empty());
-    CHECK(rounds.pause(1s, true) == status_rest);
+TEST_CASE("status rounds: a node that shares its process pauses longer") {
+    CHECK(status_rounds::pause(1s, false) == 1s);
+    CHECK(status_rounds::pause(1s, true) == status_rest);
+    CHECK(status_rounds::pause(20s, true) == 40s);
 }

@@ -1,5 +1,6 @@
 #include "net/call_peer.hpp"
 
+#include "api/error_codec.hpp"
 #include "catch.hpp"
 #include "net/handshake.hpp"
 #include "net_fixture.hpp"
@@ -124,7 +125,7 @@ TEST_CASE("a client that asks for more than 64 KB is told so, at once, and holds
     const auto answer = loop.wait(rude->receive());
     REQUIRE(answer);
     CHECK(answer->type == envelope_type::refuse);
-    CHECK(decode_error(answer->body).detail.find("65536") != std::string::npos);
+    CHECK(api::decode_error(answer->body).detail.find("65536") != std::string::npos);
     CHECK(askers.empty());
     rude->close({.code = errc::unreachable, .message = "end of test"});
 }

@@ -3,6 +3,7 @@
 #include <ctime>
 #include <random>
 
+#include "api/error_codec.hpp"
 #include "catch.hpp"
 
 using namespace repld;
@@ -89,20 +90,20 @@ TEST_CASE("mutated envelopes are decoded or refused, nothing else") {
 
 TEST_CASE("an error survives, and a broken one is still an error") {
     const error sent{.code = errc::needs_person, .message = "m", .detail = "D.", .hint = "H."};
-    const auto got = decode_error(encode_error(sent));
+    const auto got = api::decode_error(api::encode_error(sent));
     CHECK(got.code == sent.code);
     CHECK(to_string(got) == to_string(sent));
     CHECK(got.kind == error_kind::other);
-    CHECK(decode_error(json::array()).code == errc::internal);
-    CHECK(decode_error(json{{"code", "new_code"}, {"message", 7}}).message == "unknown error");
+    CHECK(api::decode_error(json::array()).code == errc::internal);
+    CHECK(api::decode_error(json{{"code", "new_code"}, {"message", 7}}).message == "unknown error");
 }
 
 TEST_CASE("a node hears that its id is a new host's, also from a daemon that sends no kind") {
     const error sent{.code = errc::refused,
                      .message = "in other words",
                      .kind = error_kind::another_installation};
-    CHECK(decode_error(encode_error(sent)).kind == error_kind::another_installation);
+    CHECK(api::decode_error(api::encode_error(sent)).kind == error_kind::another_installation);
     const json first_release{{"code", "refused"},
                              {"message", "node id 3 belongs to another installation"}};
-    CHECK(decode_error(first_release).kind == error_kind::another_installation);
+    CHECK(api::decode_error(first_release).kind == error_kind::another_installation);
 }

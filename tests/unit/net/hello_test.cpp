@@ -37,7 +37,6 @@ TEST_CASE("a hello without one of its fields is refused, whichever it is") {
     for (const auto& [key, value] : whole.items()) {
         auto lacking = whole;
         lacking.erase(key);
-        // Version 1 began without them.
         const bool later = key == "protocol_oldest" || key == "knows_upgrades" ||
                            key == "asks_for_status" || key == "quiet_seconds" ||
                            key == "knows_placement";
@@ -48,39 +47,17 @@ TEST_CASE("a hello without one of its fields is refused, whichever it is") {
     }
 }
 
-TEST_CASE("a daemon that does not say so does not know upgraded data") {
-    auto body = json::parse(encode_hello(sample()).dump());
-    REQUIRE(decode_hello(body));
-    CHECK(decode_hello(body)->knows_upgrades);
-    body.erase("knows_upgrades");
-    REQUIRE(decode_hello(body));
-    CHECK_FALSE(decode_hello(body)->knows_upgrades);
-}
-
-TEST_CASE("a daemon that does not say so expects a status in each interval") {
-    auto body = json::parse(encode_hello(sample()).dump());
-    REQUIRE(decode_hello(body));
-    CHECK(decode_hello(body)->asks_for_status);
-    body.erase("asks_for_status");
-    REQUIRE(decode_hello(body));
-    CHECK_FALSE(decode_hello(body)->asks_for_status);
-}
-
-TEST_CASE("both ends find how long their link may be quiet, and one of an earlier version never") {
-    const auto read = [](std::optional<int> seconds) {
+TEST_CASE("both ends find how long their link may be quiet") {
+    const auto read = [](std::uint16_t seconds) {
         hello h = sample();
         h.quiet_seconds = seconds;
         return *decode_hello(json::parse(encode_hello(h).dump()));
     };
     const hello usual = read(0);
     const hello shared = read(30);
-    const hello earlier = read(std::nullopt);
     CHECK(quiet_time(usual, usual) == duration::zero());
     CHECK(quiet_time(usual, shared) == std::chrono::seconds(30));
     CHECK(quiet_time(shared, usual) == std::chrono::seconds(30));
-    CHECK(quiet_time(shared, earlier) == duration::zero());
-    CHECK(quiet_time(earlier, shared) == duration::zero());
-    CHECK_FALSE(encode_hello(earlier).contains("quiet_seconds"));
 }
 
 TEST_CASE("values that cannot be meant are refused") {
@@ -128,11 +105,4 @@ TEST_CASE("two programs speak the newest version that both know") {
     CHECK(common(1, 1, 1, 2) == 1);
     CHECK(common(1, 3, 2, 5) == 3);
     CHECK(common(1, 1, 2, 3) == 0);
-    auto body = json::parse(encode_hello(sample()).dump());
-    REQUIRE(decode_hello(body));
-    body["protocol"] = 4U;
-    body.erase("protocol_oldest");
-    const auto lone = decode_hello(body);
-    REQUIRE(lone);
-    CHECK(lone->protocol_oldest == 4);
 }

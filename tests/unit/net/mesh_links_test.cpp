@@ -207,30 +207,25 @@ TEST_CASE("a silent link is closed and dialed again") {
     CHECK(a.linked_to(2));
 }
 
-TEST_CASE("a link that may be quiet lives without pings, unless the other end is older") {
+TEST_CASE("a link that may be quiet lives without pings") {
     event_loop loop;
     mesh_settings quick;
     quick.idle_limit = 500ms;
-    const auto node = [&](node_id id, std::optional<int> quiet_seconds) {
+    const auto node = [&](node_id id, std::uint16_t quiet_seconds) {
         return test_node::options{.id = id, .settings = quick, .quiet_seconds = quiet_seconds};
     };
     test_node witness(loop, node(9, 30));
     test_node knows(loop, node(1, 0));
-    test_node earlier(loop, node(2, std::nullopt));
-    witness.set_peers({&knows, &earlier});
+    witness.set_peers({&knows});
     REQUIRE(loop.until([&] { return both_linked(witness, knows); }));
-    REQUIRE(loop.until([&] { return both_linked(witness, earlier); }));
     // A change of the cluster's settings leaves it at that.
     witness.mesh->set_idle_limit(510ms);
     knows.mesh->set_idle_limit(510ms);
     loop.run_for(1s);
     CHECK(knows.changes.size() == 1);
-    CHECK(earlier.changes.size() == 1);
-    CHECK(witness.changes.size() == 2);
+    CHECK(witness.changes.size() == 1);
     CHECK(*knows.mesh->silence(9) >= 900ms);
     CHECK(*witness.mesh->silence(1) >= 900ms);
-    CHECK(loop.until([&] { return *earlier.mesh->silence(9) < 600ms; }));
-    CHECK(loop.until([&] { return *witness.mesh->silence(2) < 600ms; }));
 }
 
 // A balancer before the witness may keep a link up whose other end is gone.

@@ -102,6 +102,21 @@ TEST_CASE("another node than the expected one, and a second daemon with our id, 
     CHECK(a.changes.empty());
 }
 
+TEST_CASE("a member of the previous release is linked, and an older one is refused") {
+    event_loop loop;
+    test_node current(loop, {.id = 1, .settings = impatient()});
+    test_node previous(loop, {.id = 2, .version = "0.6.0"});
+    test_node older(loop, {.id = 3, .version = "0.5.0"});
+    current.set_peers({&previous, &older});
+    older.set_peers({&current});
+    REQUIRE(loop.until([&] {
+        return current.linked_to(2) && current.logged("0.5.0", log_level::warning) > 0 &&
+               older.logged("0.5.0", log_level::warning) > 0;
+    }));
+    CHECK_FALSE(current.linked_to(3));
+    CHECK(older.changes.empty());
+}
+
 TEST_CASE("one version beside the next: linked while they have a version in common") {
     event_loop loop;
     test_node older(loop, {.id = 1, .protocol = 1, .protocol_oldest = 1, .settings = impatient()});

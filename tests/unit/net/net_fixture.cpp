@@ -84,6 +84,7 @@ hello test_node::own_hello() const {
     own.node_name = "n" + std::to_string(chosen.id);
     own.identity = chosen.id * 100;
     own.boot = chosen.boot;
+    own.program_version = chosen.version;
     own.protocol = chosen.protocol;
     own.protocol_oldest = chosen.protocol_oldest;
     own.quiet_seconds = chosen.quiet_seconds;

@@ -69,9 +69,10 @@ public:
         own_certificate_ptr certificate{};
         bool has_key = true;
         std::function<result<void>(const repld::net::certificate&)> judge{};
-        shared_port* shares = nullptr;         // null: it has a port of its own
-        std::optional<int> quiet_seconds = 0;  // as in the hello
-        error_kind verdict{};                  // on every peer; "other" admits them
+        shared_port* shares = nullptr;    // null: it has a port of its own
+        std::uint16_t quiet_seconds = 0;  // as in the hello
+        std::string version = "1.0";
+        error_kind verdict{};  // on every peer; "other" admits them
     };
 
     test_node(event_loop& loop, options chosen);
