@@ -13,7 +13,7 @@ node_hooks node_daemon::hooks() {
     node_hooks h(ending_);
     h.core_changed = [this](const node_view& now) { core_changed(now); };
     h.on_message = [this](node_id from, const json& body) { on_peer_message(from, body); };
-    h.on_link = [this](node_id to, const net::hello&) {
+    h.on_link = [this](node_id to) {
         node_.statuses.on_link(to);
         node_.peers.share_addresses();
     };

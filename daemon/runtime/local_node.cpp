@@ -162,8 +162,8 @@ net::mesh_callbacks local_node::callbacks_for(const node_hooks& hooks) {
         on(from, body);
         changes.notify();
     };
-    calls.on_link = [this, on = hooks.on_link](node_id to, bool up, const net::hello& remote) {
-        if (up) return on(to, remote);
+    calls.on_link = [this, on = hooks.on_link](node_id to, bool up, const net::hello&) {
+        if (up) return on(to);
         // The mesh may be in the middle of a change that the core has caused.
         asio::post(loop, [this, to, alive = std::weak_ptr(alive_)] {
             if (!alive.expired()) core.feed(link_measured{to});

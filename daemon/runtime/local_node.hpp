@@ -58,7 +58,7 @@ struct node_hooks {
     const daemon_ending& ending;
     std::function<void(const node_view& now)> core_changed;
     std::function<void(node_id from, const json&)> on_message;
-    std::function<void(node_id to, const net::hello& remote)> on_link;
+    std::function<void(node_id to)> on_link;
     // Data nodes whose server refused this one as a standby.
     std::function<node_set()> cannot_follow;
     std::function<unsigned()> slot_readiness;

@@ -155,7 +155,7 @@ void slot_follower::accept(api::sync_slots_request report) {
     copies_.report = std::move(report);
 }
 
-api::sync_slots_response slot_follower::response(node_id to) const {
+api::sync_slots_response slot_follower::response() const {
     api::sync_slots_response answer{.copies = copies_.plan.states,
                                     .wants_snapshot = copies_.plan.wants_snapshot,
                                     .idle = !holds_anything(),
@@ -194,7 +194,7 @@ task<result<api::sync_slots_response>> slot_follower::sync(api::sync_slots_reque
     if (!loaded) co_return error{errc::io, "could not read the record of slot copies"};
     if (request.slots.empty() && request.dropped.empty() && request.at_risk.empty() &&
         !copies_.report && !holds_anything())
-        co_return response(primary);
+        co_return response();
     if (request.primary != cluster_.leader() || cluster_.leads() || !cluster_.is_member())
         co_return error{errc::refused, "the sender is not this node's primary"};
     accept(request);
@@ -210,7 +210,7 @@ task<result<api::sync_slots_response>> slot_follower::sync(api::sync_slots_reque
         copies_.report.reset();
         session_.close();
     }
-    co_return response(primary);
+    co_return response();
 }
 
 copy_plan slot_follower::plan_for(const api::sync_slots_request& report,

@@ -46,7 +46,7 @@ private:
     void accept(api::sync_slots_request report);
     [[nodiscard]] bool holds_anything() const;
     [[nodiscard]] slot_names wanted_files() const;
-    [[nodiscard]] api::sync_slots_response response(node_id to) const;
+    [[nodiscard]] api::sync_slots_response response() const;
     [[nodiscard]] copy_plan plan_for(const api::sync_slots_request& report,
                                      const server_slots& local);
     task<void> follow(api::sync_slots_request report);

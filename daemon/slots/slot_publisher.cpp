@@ -65,10 +65,7 @@ slot_publisher::slot_publisher(const node_services& services, slot_store& store)
       session_(services.host) {}
 
 void slot_publisher::add_commands(command_table& table) {
-    table.add<api::slots_request>(
-        [this](api::slots_request request, const request_context& context) {
-            return list(request, context.from);
-        });
+    table.add<api::slots_request>(&slot_publisher::list, this);
 }
 
 void slot_publisher::reset() {
@@ -496,7 +493,7 @@ bool slot_publisher::is_current() const {
     return !has_work() || platform::boot_now() - surveyed_at_ < answer_lifetime;
 }
 
-task<result<api::slots_response>> slot_publisher::list(api::slots_request request, node_id from) {
+task<result<api::slots_response>> slot_publisher::list(api::slots_request request) {
     if (!request.cached) {
         co_await server_->observe();
         co_await refresh(0);
@@ -504,9 +501,8 @@ task<result<api::slots_response>> slot_publisher::list(api::slots_request reques
     if (!is_current() || server_->last().core.state != server_state::primary)
         co_return error{errc::unreachable, "could not read the primary's replication slots", "",
                         "See \"replctl cluster show\"."};
-    api::slots_response answer{host_.config.node.name, cluster_.state()->settings.slot_failover,
-                               status(), store_.record().at_risk};
-    co_return answer;
+    co_return api::slots_response{host_.config.node.name, cluster_.state()->settings.slot_failover,
+                                  status(), store_.record().at_risk};
 }
 
 task<std::vector<promotion_concern>> slot_publisher::concerns(duration limit) {
@@ -514,7 +510,7 @@ task<std::vector<promotion_concern>> slot_publisher::concerns(duration limit) {
     const api::slots_request request{.cached = true};
     api::reply<api::slots_response> answer = error{errc::unreachable, "there is no primary"};
     if (cluster_.leads())
-        answer = co_await list(request, 0);
+        answer = co_await list(request);
     else if (cluster_.leader() != 0)
         answer = co_await peers_.call(cluster_.leader(), request, limit);
     if (cluster_.state() == nullptr) co_return found;

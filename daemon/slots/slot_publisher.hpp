@@ -50,7 +50,7 @@ private:
     };
 
     [[nodiscard]] bool is_current() const;
-    task<result<api::slots_response>> list(api::slots_request request, node_id from);
+    task<result<api::slots_response>> list(api::slots_request request);
     task<void> publish_round(bool urgent);
     [[nodiscard]] bool has_work() const;
     [[nodiscard]] bool is_idle() const;

@@ -24,7 +24,7 @@ public:
     template <class Request>
     task<api::reply_to<Request>> call(node_id peer, const Request& request,
                                       duration limit = Request::command.limit,
-                                      progress_sink progress = {}) {
+                                      api::progress_sink progress = {}) {
         return decoded<Request>(
             call(peer, api::encode_request(request), limit, std::move(progress)));
     }
@@ -34,7 +34,7 @@ public:
     template <class Request>
     task<api::reply_to<Request>> call_leader(const Request& request,
                                              duration limit = Request::command.limit,
-                                             progress_sink progress = {}) {
+                                             api::progress_sink progress = {}) {
         return decoded<Request>(
             ask_leader(Request::command.name, api::encode(request), std::move(progress), limit));
     }
@@ -60,11 +60,12 @@ public:
     // at once with errc::unreachable if there is no link. The other two return a refusal instead of
     // an error, and mark the request as forwarded.
     virtual task<result<json>> call(node_id to, json request, duration limit,
-                                    progress_sink progress = {}) = 0;
-    virtual task<json> ask_leader(std::string command, json args, progress_sink progress = {},
+                                    api::progress_sink progress = {}) = 0;
+    virtual task<json> ask_leader(std::string command, json args, api::progress_sink progress = {},
                                   duration limit = forward_limit) = 0;
     virtual task<json> pass_to(node_id to, std::string command, json args,
-                               progress_sink progress = {}, duration limit = forward_limit) = 0;
+                               api::progress_sink progress = {},
+                               duration limit = forward_limit) = 0;
 
 private:
     template <class Request, class Body>

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <array>
+#include <set>
 #include <string_view>
 
 #include "core/types.hpp"
@@ -57,7 +58,7 @@ void hello_fields(auto& field) {
 
 // Unless every member is listed, it skips timeline numbers, and no stopped server abstains.
 void write_state_fields(const auto& write, const auto& members) {
-    node_set all;
+    std::set<node_id> all;
     for (const auto& each : members) all.insert(each.id);
     write("consecutive", all);
 }

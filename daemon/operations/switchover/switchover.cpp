@@ -242,11 +242,6 @@ task<switchover_reply> watch_switchover(const switchover_context& ctx, node_id t
                               "\"replctl cluster show\"",
                               target);
     switchover_reply reply = std::move(response);
-    if (vote_stays)
-        reply.notices.push_back(
-            fmt::format("the only vote stays on this node until repld on {} is upgraded; keep this "
-                        "host running",
-                        target));
     for (const node_id standby : missing)
         reply.notices.push_back(fmt::format("{} is not streaming from {} yet{}",
                                             cluster.quoted_name(standby), target,

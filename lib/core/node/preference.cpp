@@ -58,7 +58,7 @@ std::optional<std::string> preference::ahead_of_forced(const candidacy& c) const
         if (!o.position && !o.unsure && !known.is_out_of_service(id))
             return fmt::format("the WAL position of {} is unknown", durable_.name_of(id));
         // It was promoted by hand, and does not know yet that it has strayed (R26).
-        if (shows_unproven(known, id, o) && o.origin->source == 0) continue;
+        if (shows_unproven(known, id, o) && o.origin.source == 0) continue;
         if (o.can_serve && measured(known, o.position, o.settled, o.ancestors) > mine)
             return fmt::format("{} has more WAL", durable_.name_of(id));
     }
