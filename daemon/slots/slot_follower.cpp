@@ -189,7 +189,6 @@ api::sync_slots_response slot_follower::response() const {
 }
 
 task<result<api::sync_slots_response>> slot_follower::sync(api::sync_slots_request request) {
-    const node_id primary = request.primary;
     const bool loaded = co_await store_.load();
     if (!loaded) co_return error{errc::io, "could not read the record of slot copies"};
     if (request.slots.empty() && request.dropped.empty() && request.at_risk.empty() &&
