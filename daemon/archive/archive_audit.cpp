@@ -338,21 +338,25 @@ private:
     bool serves_partial_ = false;
 };
 
+task<void> run_audit(const node_services& node, const std::shared_ptr<archive_audit>& audit,
+                     const std::function<task<audit_subject>()>& subject, audit_verdict* verdict) {
+    if (node.server->last().server_version == 0) co_return;
+    audit_subject now = co_await subject();
+    auto found = co_await audit->run(std::move(now));
+    node.events.health.set("archive audit", std::move(found));
+    *verdict = co_await audit->verdict();
+}
+
 }  // namespace
 
-task<void> audit_archive(server_service& server, event_service& events, host_service& host,
-                         std::function<task<audit_subject>()> subject, audit_verdict& verdict) {
-    archive_audit audit(server, host.config.paths.state);
-    asio::steady_timer timer(co_await asio::this_coro::executor);
-    for (;;) {
-        co_await host.beat.next(timer, audit_interval);
-        if (host.stopped()) co_return;
-        if (server.busy() || server.last().server_version == 0 || host.upgrading()) continue;
-        audit_subject now = co_await subject();
-        auto found = co_await audit.run(std::move(now));
-        events.health.set("archive audit", std::move(found));
-        verdict = co_await audit.verdict();
-    }
+void add_audit_job(scheduler& jobs, const node_services& node,
+                   std::function<task<audit_subject>()> subject, audit_verdict& verdict) {
+    auto audit = std::make_shared<archive_audit>(*node.server, node.host.config.paths.state);
+    jobs.add({.name = "archive audit",
+              .runs_in = all_but(situation::server_task | situation::upgrade),
+              .interval = every(audit_interval),
+              .runs_at_start = false,
+              .run = std::bind_front(run_audit, node, std::move(audit), std::move(subject), &verdict)});
 }
 
 }  // namespace repld

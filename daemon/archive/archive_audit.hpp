@@ -10,9 +10,8 @@
 
 #include "async/asio.hpp"
 #include "core/types.hpp"
-#include "services/events.hpp"
-#include "services/host.hpp"
-#include "services/server.hpp"
+#include "services/scheduler.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 
@@ -35,10 +34,7 @@ struct audit_verdict {
     std::map<std::string, std::uint32_t> wrong{};  // the checksums of damaged and foreign files
 };
 
-// Runs until the daemon stops.
-[[nodiscard]] task<void> audit_archive(server_service& server, event_service& events,
-                                       host_service& host,
-                                       std::function<task<audit_subject>()> subject,
-                                       audit_verdict& verdict);
+void add_audit_job(scheduler& jobs, const node_services& node,
+                   std::function<task<audit_subject>()> subject, audit_verdict& verdict);
 
 }  // namespace repld

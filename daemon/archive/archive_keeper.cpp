@@ -12,7 +12,7 @@
 
 #include "archive/archive_ledger.hpp"
 #include "async/disk_worker.hpp"
-#include "async/spawn.hpp"
+#include "async/delay.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/archive/archive_status.hpp"
 #include "postgres/format/data_mode.hpp"
@@ -90,8 +90,6 @@ archive_keeper::archive_keeper(const node_services& node)
       events_(node.events),
       host_(node.host),
       server_(local_.instance()),
-      executor_(host_.loop.get_executor()),
-      wake_(executor_),
       attempts_(host_.config.paths.state),
       marks_(server_.settings().data_directory, host_.config.paths.state),
       store_(node) {}
@@ -119,29 +117,23 @@ timeline_maker archive_keeper::origin_of(timeline_id timeline) const {
     return maker_of(*state, timeline, of_leader);
 }
 
-void archive_keeper::start() {
-    async::spawn(executor_, loop());
-}
-
-void archive_keeper::stop() {
-    stopped_ = true;
-    wake_.cancel();
-}
-
-void archive_keeper::note_change() {
-    if (serves_writes() != led_) wake_.cancel();
+void archive_keeper::add_jobs(scheduler& jobs) {
+    jobs.add({.name = "archive history and leftovers",
+              .runs_in = situation::any,
+              .interval = [this] { return pause_; },
+              // A new primary has its files archived at once.
+              .trigger = [this] { return serves_writes() != led_; },
+              .prepare = [this] { return recall(); },
+              .run = [this] { return serve(); }});
 }
 
 task<bool> archive_keeper::complete(duration limit) {
     const boot_time deadline = platform::boot_now() + limit;
-    asio::steady_timer pause(executor_);
     const auto lacks_some = [this] {
         return facts_.mode != "off" && known_ < local_.last().timeline;
     };
-    while (!stopped_ && serves_writes() && lacks_some() && platform::boot_now() < deadline) {
-        pause.expires_after(at_once);
-        co_await pause.async_wait(as_result);
-    }
+    while (!host_.stopped() && serves_writes() && lacks_some() && platform::boot_now() < deadline)
+        co_await async::delay(shortest_wait);
     co_return !lacks_some();
 }
 
@@ -187,23 +179,16 @@ void archive_keeper::say(severity level, const char* name, std::string text) con
     events_.record(n);
 }
 
-task<void> archive_keeper::loop() {
-    co_await recall();
-    while (!stopped_) {
-        duration pause = soon;
-        forget_other_data();
-        const auto state = local_.last().core.state;
-        led_ = serves_writes();
-        if (!busy_ && led_) {
-            const turn mine(*this);
-            pause = co_await serve_primary();
-        } else if (!busy_ && is_idle() && state == server_state::standby) {
-            const turn mine(*this);
-            pause = co_await archive_leftovers(boot_time::max(), {});
-        }
-        // A node that gains or loses the lead does not wait for the end of the pause.
-        if (!stopped_ && serves_writes() == led_) co_await host_.beat.next(wake_, pause);
-    }
+task<void> archive_keeper::serve() {
+    pause_ = soon;
+    forget_other_data();
+    led_ = serves_writes();
+    if (busy_) co_return;
+    const turn mine(*this);
+    if (led_)
+        pause_ = co_await serve_primary();
+    else if (is_idle() && local_.last().core.state == server_state::standby)
+        pause_ = co_await archive_leftovers(boot_time::max(), {});
 }
 
 // False: the server does not answer. Its last answer still counts.
@@ -242,7 +227,7 @@ task<duration> archive_keeper::serve_primary() {
         const bool complete = co_await give_marks_back();
         if (!complete) co_return soon;
         reign_ = living;
-        patience_ = at_once;
+        patience_ = shortest_wait;
         offered_.clear();
     }
     if (facts_.works) inquiry_ = {};
@@ -321,7 +306,7 @@ duration archive_keeper::patience_for(const archive_step& step) {
     const bool offers = step.what == archive_step::act::offer &&
                         postgres::parse_history_name(step.name) && step.name != offered_;
     if (offers) offered_ = step.name;
-    if (offers) return patience_ = at_once;
+    if (offers) return patience_ = shortest_wait;
     if (step.what != archive_step::act::wait) return patience_ = soon;
     return std::exchange(patience_, std::min(2 * patience_, soon));
 }
@@ -471,10 +456,7 @@ task<result<bool>> archive_keeper::keep_if_half(std::string name, archived_copy 
 
 task<std::string> archive_keeper::finish(duration limit) {
     const boot_time begun = platform::boot_now();
-    while (busy_ && !stopped_) {
-        asio::steady_timer pause(executor_, 20ms);
-        co_await pause.async_wait(as_result);
-    }
+    while (busy_ && !host_.stopped()) co_await async::delay(20ms);
     const turn mine(*this);
     // The command that was running does not use up the time, unless the archive hangs.
     const boot_time now = platform::boot_now();
@@ -494,7 +476,7 @@ task<std::string> archive_keeper::finish(duration limit) {
 
 // Without a deadline the server's tasks go first.
 bool archive_keeper::is_over(boot_time deadline) const {
-    if (stopped_ || platform::boot_now() >= deadline) return true;
+    if (host_.stopped() || platform::boot_now() >= deadline) return true;
     return deadline == boot_time::max() && !is_idle();
 }
 
@@ -683,8 +665,7 @@ task<void> archive_keeper::settle_refused(std::vector<std::string> refused, boot
     for (const std::string& name : refused) {
         bool taken = false;
         for (unsigned tries = 1; tries < leftover_refusals && !taken; ++tries) {
-            asio::steady_timer pause(executor_, archive_retry_pause);
-            co_await pause.async_wait(as_result);
+            co_await async::delay(archive_retry_pause);
             if (is_over(deadline)) co_return;
             const archive_answer answer = co_await archive_one(name);
             taken = answer != archive_answer::refused;  // or the next round has it again

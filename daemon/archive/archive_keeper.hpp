@@ -24,16 +24,14 @@
 #include "postgres/archive/archive_order.hpp"
 #include "postgres/server/server.hpp"
 #include "services/services.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
 class archive_keeper {
 public:
     explicit archive_keeper(const node_services& node);
-    void start();
-    void stop();
-    // Call this when something has changed: a new primary has its files archived at once.
-    void note_change();
+    void add_jobs(scheduler& jobs);
     // Before a person stops the primary, or restores from the archive. True: it has every history
     // file.
     task<bool> complete(duration limit);
@@ -80,7 +78,7 @@ public:
     [[nodiscard]] archive_store& store() { return store_; }
 
 private:
-    // Only one of loop() and finish() works on pg_wal at a time, also when the caller is ended.
+    // Only one of serve() and finish() works on pg_wal at a time, also when the caller is ended.
     struct turn {
         explicit turn(archive_keeper& k) : keeper(k) { keeper.busy_ = true; }
         ~turn() { keeper.busy_ = false; }
@@ -90,7 +88,7 @@ private:
     };
     static constexpr duration look_limit = std::chrono::seconds(5);
     // The pauses while the archiver works on a file that it was offered: longer and longer.
-    static constexpr duration at_once = std::chrono::milliseconds(20);
+    static constexpr duration shortest_wait = std::chrono::milliseconds(20);
     static constexpr duration soon = std::chrono::milliseconds(500);
     static constexpr duration seldom = std::chrono::seconds(5);
     static constexpr duration down_pause = std::chrono::seconds(10);
@@ -100,7 +98,7 @@ private:
     [[nodiscard]] timeline_maker origin_of(timeline_id timeline) const;
 
     task<void> recall();
-    task<void> loop();
+    task<void> serve();
     task<duration> serve_primary();
     task<void> prove_fetchable();
     duration patience_for(const postgres::archive_step& step);
@@ -127,8 +125,6 @@ private:
     event_service& events_;
     host_service& host_;
     postgres::local_server& server_;
-    asio::any_io_executor executor_;
-    asio::steady_timer wake_;
     archive_attempts attempts_;
     archive_marks marks_;
     archive_store store_;
@@ -146,12 +142,12 @@ private:
     boot_time fetch_again_{};
     duration fetch_pause_ = std::chrono::seconds(2);
     std::string unfetched_{};  // the newest archived file at the last attempt
-    duration patience_ = at_once;
+    duration patience_ = shortest_wait;
     std::string offered_{};
     std::set<std::string> withheld_{};  // by the last archive_leftovers()
     bool led_ = false;                  // before the present pause
     bool busy_ = false;
-    bool stopped_ = false;
+    duration pause_ = soon;
 };
 
 }  // namespace repld

@@ -13,7 +13,6 @@
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/server_log.hpp"
 #include "services/limits.hpp"
-#include "services/periodic.hpp"
 #include "services/unprotected.hpp"
 
 namespace repld {
@@ -63,11 +62,18 @@ result<archive_backlog> read_backlog(const std::filesystem::path& data,
 archive_monitor::archive_monitor(const node_services& node, archive_keeper& keeper)
     : node_(node), keeper_(keeper), store_(keeper.store()) {}
 
-void archive_monitor::start() {
-    node_.host.spawn(watch());
-    node_.host.spawn(periodically(node_.host, archiver_interval, [this] { return check_gaps(); }));
-    node_.host.spawn(audit_archive(
-        *node_.server, node_.events, node_.host, [this] { return describe_subject(); }, audited_));
+void archive_monitor::add_jobs(scheduler& jobs) {
+    jobs.add({.name = "archive ledger",
+              .runs_in = all_but(situation::server_task | situation::upgrade),
+              .interval = every(archiver_interval),
+              .prepare = [this] { return load(); },
+              .run = [this] { return update_ledger(); }});
+    jobs.add({.name = "archive gaps",
+              .runs_in = all_but(situation::switchover),
+              .interval = every(archiver_interval),
+              .runs_at_start = false,
+              .run = [this] { return check_gaps(); }});
+    add_audit_job(jobs, node_, [this] { return describe_subject(); }, audited_);
 }
 
 bool archive_monitor::is_primary() const {
@@ -213,23 +219,19 @@ std::optional<duration> archive_monitor::leaves_backlog() const {
     return node_.server->last().restore_command.empty() ? last_command_patience : duration::zero();
 }
 
-task<void> archive_monitor::watch() {
+task<void> archive_monitor::load() {
     co_await store_.load();
     loaded_ = true;
-    asio::steady_timer timer(node_.host.loop);
-    while (!node_.host.stopped()) {
-        // Clients may be waiting for the same session and disk.
-        if (!node_.server->busy() && !node_.host.upgrading()) {
-            const api::segment_range before = store_.now().ledger.waiting;
-            co_await survey();
-            co_await note_audit();
-            if (api::archive_ledger& ledger = store_.now().ledger; keeps_ledger())
-                ledger.behind =
-                    before.timeline == ledger.waiting.timeline && ledger.waiting.begin < before.end;
-            co_await save();
-        }
-        co_await node_.host.beat.next(timer, archiver_interval);
-    }
+}
+
+task<void> archive_monitor::update_ledger() {
+    const api::segment_range before = store_.now().ledger.waiting;
+    co_await survey();
+    co_await note_audit();
+    if (api::archive_ledger& ledger = store_.now().ledger; keeps_ledger())
+        ledger.behind =
+            before.timeline == ledger.waiting.timeline && ledger.waiting.begin < before.end;
+    co_await save();
 }
 
 // The health verdict has its own check of the state directory.

@@ -7,13 +7,14 @@
 
 #include "archive/archive_audit.hpp"
 #include "archive/gap_check.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
 class archive_monitor {
 public:
     archive_monitor(const node_services& node, archive_keeper& keeper);
-    void start();
+    void add_jobs(scheduler& jobs);
 
     // Nothing: archiving is off.
     [[nodiscard]] std::optional<api::archive_status> status() const;
@@ -37,7 +38,8 @@ private:
     [[nodiscard]] std::optional<api::archive_verdict> foreign_branch() const;
     [[nodiscard]] std::string why_no_backup() const;
     [[nodiscard]] std::uint64_t slot_limit() const;
-    task<void> watch();
+    task<void> load();
+    task<void> update_ledger();
     task<void> save();
     task<void> take_over();
     void note_waiting(const std::vector<std::string>& files, const std::string& archived,

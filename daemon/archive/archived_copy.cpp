@@ -16,6 +16,7 @@
 #include "postgres/archive/archive_fetch.hpp"
 #include "postgres/format/segment_check.hpp"
 #include "postgres/format/wal_scan.hpp"
+#include "services/change_signal.hpp"
 
 namespace repld {
 namespace {
@@ -76,7 +77,7 @@ task<void> drop_copy(postgres::local_server& server, fs::path got) {
 }
 
 struct archive_probe {
-    asio::steady_timer wake;
+    change_signal wake{};
     bool ended = false;
     std::optional<bool> there{};
 };
@@ -93,7 +94,7 @@ task<void> run_probe(postgres::local_server& server, std::string restore_command
     const auto there = co_await server.read_disk(std::move(remove), compare_limit);
     if (given && there) probe->there = given.value() && there.value();
     probe->ended = true;
-    probe->wake.cancel();
+    probe->wake.notify();
 }
 
 constexpr duration shortest_pause = std::chrono::seconds(10);
@@ -182,11 +183,10 @@ task<std::optional<bool>> archive_has(postgres::local_server& server, std::strin
     if (!prepared) co_return std::nullopt;
     const boot_time deadline = platform::boot_now() + limit;
     const auto executor = co_await asio::this_coro::executor;
-    const auto probe = std::make_shared<archive_probe>(archive_probe{asio::steady_timer(executor)});
+    const auto probe = std::make_shared<archive_probe>();
     async::spawn(executor, run_probe(server, std::move(restore_command), name, got, probe));
     while (!probe->ended && platform::boot_now() < deadline) {
-        probe->wake.expires_after(std::chrono::milliseconds(5));
-        co_await probe->wake.async_wait(as_result);
+        co_await probe->wake.next(platform::boot_now() + std::chrono::milliseconds(5));
         if (probe->ended) break;
         const auto begun =
             co_await server.read_disk(async::job(postgres::is_wal_file, got, name), limit);

@@ -9,6 +9,7 @@
 #include "security/proofs.hpp"
 #include "services/gather.hpp"
 #include "services/services.hpp"
+#include "async/delay.hpp"
 
 namespace repld {
 
@@ -35,10 +36,7 @@ task<api::probe_result> probe_peer_port(const node_services& services, const hos
 }
 
 task<api::probe_result> delayed(duration delay, task<api::probe_result> probe) {
-    if (delay > duration::zero()) {
-        asio::steady_timer timer(co_await asio::this_coro::executor, delay);
-        co_await timer.async_wait(as_result);
-    }
+    if (delay > duration::zero()) co_await async::delay(delay);
     co_return co_await std::move(probe);
 }
 

@@ -25,6 +25,7 @@
 #include "status/status_reporter.hpp"
 #include "whatif/whatif.hpp"
 #include "whatif/wording.hpp"
+#include "async/delay.hpp"
 
 namespace repld {
 
@@ -182,7 +183,7 @@ task<api::reply<api::doctor_response>> run_doctor(const doctor_context& c) {
     for (const member& m : state.members)
         if (m.id != c.cluster.id()) others.push_back(m.id);
     const auto clocks_before = co_await sample_clocks(c.peers, others);
-    asio::steady_timer span(c.host.loop, clock_span);
+    const boot_time span_end = platform::boot_now() + clock_span;
     std::vector<task<api::reply<api::node_report>>> calls;
     for (const member& m : state.members)
         calls.push_back(m.id == c.cluster.id()
@@ -191,7 +192,7 @@ task<api::reply<api::doctor_response>> run_doctor(const doctor_context& c) {
     auto replies = co_await all_of(std::move(calls));
     const node_services& services = c;
     auto differences = co_await difference_findings(services);
-    co_await span.async_wait(as_result);
+    co_await async::delay(span_end - platform::boot_now());
     const auto clocks_after = co_await sample_clocks(c.peers, others);
 
     doctor_view view;

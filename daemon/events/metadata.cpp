@@ -65,8 +65,7 @@ metadata_keeper::metadata_keeper(const node_services& services, const status_boa
       host_(services.host),
       server_(services.server),
       board_(board),
-      writer_(options_for(host_.config)),
-      timer_(host_.loop) {}
+      writer_(options_for(host_.config)) {}
 
 void metadata_keeper::receive(node_id from, const json& body) {
     if (!cluster_.leads()) return;
@@ -123,6 +122,7 @@ task<void> metadata_keeper::load_saved_events() {
         return platform::read_file(file, saved_events_bytes_max);
     };
     const auto text = co_await host_.disk.run(std::move(read), saved_events_limit);
+    events_.history.subscribe([this](const schema::event_row& row) { save_if_slot_report(row); });
     const json saved = json::parse(text.value_or(""), nullptr, false);
     if (member_of(saved, "version") != 1) co_return;
     auto& pending = events_.history.pending();
@@ -133,37 +133,35 @@ task<void> metadata_keeper::load_saved_events() {
     }
 }
 
-task<void> metadata_keeper::run() {
-    co_await load_saved_events();
-    events_.history.subscribe([this](const schema::event_row& row) { save_if_slot_report(row); });
-    bool led = false;
-    boot_time writes_from{};
-    while (!host_.stopped() && !left_to_next_) {
-        const bool leads_writable =
-            cluster_.leads() && cluster_.view().writable && cluster_.state() != nullptr;
-        if (leads_writable && !led) writes_from = platform::boot_now() + clients_first;
-        if (leads_writable && (!led || failed_))
-            writer_.reach(host_.conninfo.metadata(), cluster_.state()->data_identifier());
-        led = leads_writable;
-        if (!leads_writable) events_.health.clear(metadata_writing);
-        if (!cluster_.leads()) reachability_.reset();
-        const duration delay = writes_from - platform::boot_now();
-        if (leads_writable && delay > duration::zero()) {
-            timer_.expires_after(delay);
-            co_await timer_.async_wait(as_result);
-            continue;
-        }
-        // A stop waits for every session, and costs clients its time.
-        if (leads_writable && !cluster_.state()->switchover)
-            co_await write();
-        else
-            hand_over_events();
-        const bool delivered = events_.history.pending().empty() && writer_.waiting_events() == 0;
-        const bool obsolete = !saved_.empty() && (delivered || !cluster_.is_member());
-        if (obsolete) saved_.clear();
-        if (obsolete || store_failed_) co_await store_saved_events();
-        co_await host_.beat.within(timer_, cluster_.interval());
-    }
+void metadata_keeper::add_jobs(scheduler& jobs) {
+    job_ = jobs.add({.name = "metadata",
+                     .runs_in = situation::any,
+                     .interval = [this] { return cluster_.interval(); },
+                     .never_late = true,
+                     .prepare = [this] { return load_saved_events(); },
+                     .run = [this, &jobs] { return update(jobs.now()); }});
+}
+
+task<void> metadata_keeper::update(boot_time now) {
+    if (left_to_next_) co_return;
+    const bool leads_writable =
+        cluster_.leads() && cluster_.view().writable && cluster_.state() != nullptr;
+    if (leads_writable && !led_) writes_from_ = now + clients_first;
+    if (leads_writable && (!led_ || failed_))
+        writer_.reach(host_.conninfo.metadata(), cluster_.state()->data_identifier());
+    led_ = leads_writable;
+    if (!leads_writable) events_.health.clear(metadata_writing);
+    if (!cluster_.leads()) reachability_.reset();
+    if (leads_writable && now < writes_from_) co_return job_.wake(writes_from_ - now);
+    // A stop waits for every session, and costs clients its time.
+    if (leads_writable && !cluster_.state()->switchover)
+        co_await write();
+    else
+        hand_over_events();
+    const bool delivered = events_.history.pending().empty() && writer_.waiting_events() == 0;
+    const bool obsolete = !saved_.empty() && (delivered || !cluster_.is_member());
+    if (obsolete) saved_.clear();
+    if (obsolete || store_failed_) co_await store_saved_events();
 }
 
 task<result<void>> metadata_keeper::recreate_database() {

@@ -7,16 +7,19 @@
 #include "schema/metadata_writer.hpp"
 #include "services/services.hpp"
 #include "status/status_board.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
 class metadata_keeper {
 public:
     metadata_keeper(const node_services& services, const status_board& board);
-    task<void> run();
-    void soon() { timer_.cancel(); }
-    // To the leader, if it can write them. Only run() of a data node does this by itself.
+    void add_jobs(scheduler& jobs);
+    void soon() { job_.wake(); }
+    // To the leader, if it can write them. Only a data node does this by itself.
     void hand_over_events();
+    // Takes over the events that the previous daemon could not deliver.
+    task<void> load_saved_events();
     // Call this before the daemon exits. The next one takes these events over.
     task<void> save_events();
     // An event of another node. The leader stores those of all nodes and shows them on its page.
@@ -24,8 +27,8 @@ public:
 
 private:
     void save_if_slot_report(const schema::event_row& report);
-    task<void> load_saved_events();
     task<void> store_saved_events();
+    task<void> update(boot_time now);
     task<void> write();
     task<void> resume_reachability();
     void report_reachability(const std::vector<schema::node_row>& nodes, boot_time now);
@@ -38,7 +41,9 @@ private:
     server_service* server_;
     const status_board& board_;
     schema::metadata_writer writer_;
-    asio::steady_timer timer_;
+    scheduler::handle job_;
+    bool led_ = false;  // and was writable, in the last run
+    boot_time writes_from_{};
     bool failed_ = false;         // the last write
     json saved_ = json::array();  // the events in the file
     bool store_failed_ = false;   // the file may differ from saved_

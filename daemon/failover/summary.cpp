@@ -10,7 +10,6 @@
 #include "platform/parse_number.hpp"
 #include "services/commit_waits.hpp"
 #include "services/gather.hpp"
-#include "services/periodic.hpp"
 #include "services/reporting.hpp"
 #include "whatif/whatif.hpp"
 
@@ -144,53 +143,59 @@ void failover_summaries::add_commands(command_table& table) {
     });
 }
 
-// Records each change of the primary to this node, once clients can commit again. That is later
-// than the promotion while commits wait for a synchronous standby.
-task<void> failover_summaries::time_outages() {
-    cluster_service& cluster = node_.cluster;
-    timeline_id timed = 0;
-    std::optional<boot_time> stopping_since;  // of the old primary, in a switchover
-    const auto is_promoted = [&] {
-        const cluster_state* const state = cluster.state();
-        if (node_.host.stopped() || state == nullptr) return node_.host.stopped();
-        const std::optional<election_record>& won = cluster.core().last_election();
-        const bool elected = won && won->timeline != timed && cluster.leads();
-        if (state->switchover && state->switchover->at != switchover_plan::phase::preparing)
-            stopping_since = stopping_since.value_or(platform::boot_now());
-        else if (!elected && state->leader != cluster.id())
-            stopping_since.reset();
-        return elected && node_.server->last().core.state == server_state::primary &&
-               cluster.view().writable;
-    };
-    for (;;) {
-        co_await cluster.changes.until(is_promoted, boot_time::max());
-        if (node_.host.stopped()) co_return;
-        const election_record won = *cluster.core().last_election();
-        timed = won.timeline;
-        const auto stopped_at = std::exchange(stopping_since, std::nullopt);
-        if (won.last_primary == cluster.id()) continue;
-        const auto waited = co_await await_commits(node_, boot_time::max());
-        if (!waited) continue;
-        const bool is_planned = !is_failover(won, cluster.id());
-        const boot_time begun =
-            stopped_at.value_or(won.last_heard.value_or(node_.host.process.started));
-        const double outage = seconds(platform::boot_now() - begun);
-        if (!is_planned) commit_outage_ = {won.timeline, outage};
-        record_own();
-        const std::string from = api::name_or_id(won.before, won.last_primary);
-        node_.events.record({severity::notice,
-                             "commits_resumed",
-                             fmt::format("commits are acknowledged again after {} {:.1f} s; the "
-                                         "primary changed from \"{}\" in a {}",
-                                         stopped_at || won.last_heard ? "about" : "at least",
-                                         outage, from, is_planned ? "switchover" : "failover"),
-                             {{"from", from}, {"seconds", fmt::format("{:.1f}", outage)}}});
-    }
+// Also notes when the old primary of a switchover begins to stop.
+bool failover_summaries::has_been_promoted() {
+    const cluster_service& cluster = node_.cluster;
+    const cluster_state* const state = cluster.state();
+    if (state == nullptr) return false;
+    const std::optional<election_record>& won = cluster.core().last_election();
+    const bool elected = won && won->timeline != timed_ && cluster.leads();
+    if (state->switchover && state->switchover->at != switchover_plan::phase::preparing)
+        stopping_since_ = stopping_since_.value_or(platform::boot_now());
+    else if (!elected && state->leader != cluster.id())
+        stopping_since_.reset();
+    return elected && node_.server->last().core.state == server_state::primary &&
+           cluster.view().writable;
 }
 
-task<void> failover_summaries::run() {
-    node_.host.spawn(time_outages());
-    return periodically(node_.host, std::chrono::seconds(1), [this] { return update(); });
+// Records each change of the primary to this node, once clients can commit again. That is later
+// than the promotion while commits wait for a synchronous standby.
+task<void> failover_summaries::time_outage() {
+    if (!has_been_promoted()) co_return;
+    cluster_service& cluster = node_.cluster;
+    const election_record won = *cluster.core().last_election();
+    timed_ = won.timeline;
+    const auto stopped_at = std::exchange(stopping_since_, std::nullopt);
+    if (won.last_primary == cluster.id()) co_return;
+    const auto waited = co_await await_commits(node_, boot_time::max());
+    if (!waited) co_return;
+    const bool is_planned = !is_failover(won, cluster.id());
+    const boot_time begun =
+        stopped_at.value_or(won.last_heard.value_or(node_.host.process.started));
+    const double outage = seconds(platform::boot_now() - begun);
+    if (!is_planned) commit_outage_ = {won.timeline, outage};
+    record_own();
+    const std::string from = api::name_or_id(won.before, won.last_primary);
+    node_.events.record({severity::notice,
+                         "commits_resumed",
+                         fmt::format("commits are acknowledged again after {} {:.1f} s; the "
+                                     "primary changed from \"{}\" in a {}",
+                                     stopped_at || won.last_heard ? "about" : "at least",
+                                     outage, from, is_planned ? "switchover" : "failover"),
+                         {{"from", from}, {"seconds", fmt::format("{:.1f}", outage)}}});
+}
+
+void failover_summaries::add_jobs(scheduler& jobs) {
+    jobs.add({.name = "outage timing",
+              .runs_in = situation::any,
+              .trigger = [this] { return has_been_promoted(); },
+              .runs_at_start = false,
+              .run = [this] { return time_outage(); }});
+    jobs.add({.name = "failover summary",
+              .runs_in = situation::any,
+              .interval = every(std::chrono::seconds(1)),
+              .runs_at_start = false,
+              .run = [this] { return update(); }});
 }
 
 task<std::optional<api::failover_summary>> failover_summaries::last() {

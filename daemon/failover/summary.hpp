@@ -6,6 +6,7 @@
 
 #include "api/failover.hpp"
 #include "services/services.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -17,13 +18,14 @@ public:
 
     void add_commands(command_table& table);
     // For data nodes. A witness fetches the summary when it is asked for it.
-    task<void> run();
+    void add_jobs(scheduler& jobs);
     // The last failover that a reachable node knows of, with what is left to do now. Takes half a
     // second at most.
     task<std::optional<api::failover_summary>> last();
 
 private:
-    task<void> time_outages();
+    [[nodiscard]] bool has_been_promoted();
+    task<void> time_outage();
     // Brings the summary of this node's own failover up to date. Records its event when the outage
     // has ended, or has lasted too long.
     void record_own();
@@ -44,6 +46,8 @@ private:
     std::optional<own_failover> own_;  // until its outage has ended
     std::optional<api::failover_summary> last_;
     boot_time promoted_at_{};
+    timeline_id timed_ = 0;  // of the last promotion whose outage was timed
+    std::optional<boot_time> stopping_since_;  // of the old primary, in a switchover
     timeline_id recorded_ = 0;     // of this node's last election that was looked at
     timeline_id fetched_ = 0;      // the cluster's, when the other nodes were last asked
     bool commits_waited_ = false;  // at that time

@@ -7,7 +7,6 @@
 #include "lost/table_reader.hpp"
 #include "postgres/server/server_files.hpp"
 #include "services/gather.hpp"
-#include "services/periodic.hpp"
 
 namespace repld::lost {
 namespace {
@@ -156,8 +155,12 @@ void add_lost_commands(command_table& table, const node_services& services) {
     table.add<api::row_versions_request>(serve_versions, services);
 }
 
-task<void> expire_periodically(node_services services) {
-    return periodically(services.host, expiry_interval, std::bind_front(expire_once, services));
+void add_expiry_job(scheduler& jobs, const node_services& services) {
+    jobs.add({.name = "lost rows expiry",
+              .runs_in = situation::any,
+              .interval = every(expiry_interval),
+              .runs_at_start = false,
+              .run = std::bind_front(expire_once, services)});
 }
 
 }  // namespace repld::lost

@@ -4,12 +4,13 @@
 
 #include "commands/table.hpp"
 #include "services/services.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld::lost {
 
 void add_lost_commands(command_table& table, const node_services& services);
 
 // Removes this node's reports after lost_rows_retention, until the daemon stops.
-task<void> expire_periodically(node_services services);
+void add_expiry_job(scheduler& jobs, const node_services& services);
 
 }  // namespace repld::lost

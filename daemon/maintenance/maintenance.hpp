@@ -20,9 +20,11 @@ struct host_maintenance {
                                                    std::ref(stops), std::cref(commands));
     }
 
-    void start() {
-        context.host.spawn(paused_primary.run());
-        context.host.spawn(binary.run());
+    void add_jobs(scheduler& jobs) {
+        jobs.add({.name = "paused primary restart",
+                  .runs_in = situation::any,
+                  .run = [this] { return paused_primary.run(); }});
+        binary.add_jobs(jobs);
     }
 
     const maintenance_context context;

@@ -31,15 +31,6 @@ diagnostic replaced_binary_problem(const maintenance_context& node, const std::s
     return problem;
 }
 
-// A restart would undo an operator's pause of replay. Cloning or a failover comes first.
-bool may_restart_standby(const maintenance_context& node) {
-    const postgres::observation& seen = node.server.last();
-    const node_view view = node.cluster.view();
-    return node.cluster.is_member() && !node.host.leaving() && !node.cluster.leads() &&
-           view.leader != 0 && view.writable && !node.cluster.state()->paused &&
-           !node.cluster.state()->switchover && seen.core.state == server_state::standby &&
-           !seen.replay_paused && !node.server.busy() && !node.host.upgrading();
-}
 
 // With the checks of an operator's restart, such as for errors in the configuration.
 task<result<void>> restart_by_command(const command_table& commands, std::string by, bool force) {
@@ -103,12 +94,12 @@ task<std::string> replaced_binary_watch::restart_standby() {
         return result<bool>(postgres::package_manager_is_running());
     };
     const auto upgrading = co_await node_.host.disk.run(std::move(check), look_limit);
-    if (upgrading.value_or(true) || !may_restart_standby(node_)) co_return std::string();
+    if (upgrading.value_or(true) || !may_restart()) co_return std::string();
     const bool has_turn = co_await take_turn();
     if (!has_turn) co_return std::string();
     co_await stops_.wait_until_dispensable();
     std::string refusal;
-    if (may_restart_standby(node_)) {
+    if (may_restart()) {
         node_.events.log.info("restarting PostgreSQL because its binary has been replaced");
         const auto done = co_await restart_by_command(commands_, "repld", false);
         if (done) co_return std::string();
@@ -118,27 +109,48 @@ task<std::string> replaced_binary_watch::restart_standby() {
     co_return refusal;
 }
 
-task<void> replaced_binary_watch::run() {
-    asio::steady_timer timer(node_.host.loop);
-    std::string refusal;
-    boot_time next_attempt{};
-    bool reported = false;
-    while (!node_.host.stopped()) {
-        const pid_t postmaster = node_.server.last().postmaster;
-        const bool replaced = postmaster != 0 && process::executable_was_replaced(postmaster);
-        if (!replaced) refusal.clear();
-        std::vector<diagnostic> problems;
-        if (replaced) problems.push_back(replaced_binary_problem(node_, refusal));
-        if (replaced && !reported) node_.events.log.warning(problems.front().text);
-        if (replaced || reported) node_.events.health.set(binary_check, std::move(problems));
-        reported = replaced;
-        if (replaced && may_restart_standby(node_) && platform::boot_now() >= next_attempt) {
-            refusal = co_await restart_standby();
-            if (!refusal.empty()) next_attempt = platform::boot_now() + refused_restart_delay;
-            if (node_.server.last().postmaster != postmaster) continue;
-        }
-        co_await node_.host.beat.next(timer, binary_check_interval);
-    }
+// A restart would undo an operator's pause of replay. Cloning or a failover comes first.
+bool replaced_binary_watch::may_restart() const {
+    const postgres::observation& seen = node_.server.last();
+    const node_view view = node_.cluster.view();
+    return restart_job_.may_run() && !node_.cluster.leads() && view.leader != 0 && view.writable &&
+           !node_.cluster.state()->paused && seen.core.state == server_state::standby &&
+           !seen.replay_paused;
+}
+
+void replaced_binary_watch::report() {
+    const pid_t postmaster = node_.server.last().postmaster;
+    const bool reported =
+        std::exchange(replaced_, postmaster != 0 && process::executable_was_replaced(postmaster));
+    if (!replaced_) refusal_.clear();
+    std::vector<diagnostic> problems;
+    if (replaced_) problems.push_back(replaced_binary_problem(node_, refusal_));
+    if (replaced_ && !reported) node_.events.log.warning(problems.front().text);
+    if (replaced_ && !reported) restart_job_.wake();
+    if (replaced_ || reported) node_.events.health.set(binary_check, std::move(problems));
+}
+
+task<void> replaced_binary_watch::restart() {
+    if (replaced_) report();  // the server may have been restarted since
+    if (!replaced_ || !may_restart()) co_return;
+    refusal_ = co_await restart_standby();
+    report();
+}
+
+void replaced_binary_watch::add_jobs(scheduler& jobs) {
+    jobs.add({.name = "replaced binary check",
+              .runs_in = situation::any,
+              .interval = every(binary_check_interval),
+              .run = at_once([this] { report(); })});
+    const auto interval = [this] {
+        if (!replaced_) return job::never;
+        return refusal_.empty() ? binary_check_interval : refused_restart_delay;
+    };
+    restart_job_ = jobs.add({.name = "replaced binary restart",
+                             .runs_in = situation::join,
+                             .interval = interval,
+                             .runs_at_start = false,
+                             .run = [this] { return restart(); }});
 }
 
 }  // namespace repld

@@ -8,6 +8,7 @@
 #include "api/request_context.hpp"
 #include "api/restart.hpp"
 #include "maintenance/context.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -27,16 +28,21 @@ public:
                           const command_table& commands)
         : node_(node), stops_(stops), commands_(commands) {}
 
-    // Until the daemon stops.
-    task<void> run();
+    void add_jobs(scheduler& jobs);
 
 private:
+    void report();
+    task<void> restart();
     task<bool> take_turn();
+    [[nodiscard]] bool may_restart() const;
     task<std::string> restart_standby();
 
     const maintenance_context& node_;
     planned_stop& stops_;
     const command_table& commands_;
+    scheduler::handle restart_job_;
+    bool replaced_ = false;
+    std::string refusal_;  // of the last restart
 };
 
 }  // namespace repld

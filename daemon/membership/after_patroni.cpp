@@ -138,6 +138,20 @@ task<finish_reply> finish_import(const import_context& ctx, api::finish_import_r
     co_return all;
 }
 
+task<void> report_patroni_slots(import_context ctx, std::shared_ptr<bool> has_found) {
+    std::vector<diagnostic> found;
+    const name_list slots = ctx.cluster.is_member() ? obsolete_slots(ctx) : name_list();
+    std::optional<name_list> traces;
+    if (!slots.empty()) traces = co_await permanent_slots(ctx);
+    if (traces)
+        found.push_back({.text = fmt::format("unused replication slots of Patroni retain WAL: {}",
+                                             fmt::join(slots, ", ")),
+                         .hint = R"(Run "replctl import patroni --finish".)",
+                         .check = "slots"});
+    ctx.events.health.set("patroni", std::move(found));
+    *has_found = traces.has_value();
+}
+
 }  // namespace
 
 void add_import_command(command_table& table, const import_context& ctx) {
@@ -152,23 +166,12 @@ task<result<void>> check_no_other_manager(const node_services& ctx) {
     co_return co_await ctx.host.disk.run(std::move(check), patroni_look_limit);
 }
 
-task<void> watch_patroni_slots(import_context ctx) {
-    asio::steady_timer timer(ctx.host.loop);
-    while (!ctx.host.stopped()) {
-        std::vector<diagnostic> found;
-        const name_list slots = ctx.cluster.is_member() ? obsolete_slots(ctx) : name_list();
-        std::optional<name_list> traces;
-        if (!slots.empty()) traces = co_await permanent_slots(ctx);
-        if (traces)
-            found.push_back(
-                {.text = fmt::format("unused replication slots of Patroni retain WAL: {}",
-                                     fmt::join(slots, ", ")),
-                 .hint = R"(Run "replctl import patroni --finish".)",
-                 .check = "slots"});
-        ctx.events.health.set("patroni", std::move(found));
-        co_await ctx.host.beat.next(timer,
-                                    !traces ? patroni_watch_interval : patroni_watch_interval / 10);
-    }
+void add_patroni_slots_job(scheduler& jobs, const import_context& ctx) {
+    const auto found = std::make_shared<bool>();
+    jobs.add({.name = "Patroni slots",
+              .runs_in = situation::any,
+              .interval = [found] { return patroni_watch_interval / (*found ? 10 : 1); },
+              .run = std::bind_front(report_patroni_slots, ctx, found)});
 }
 
 }  // namespace repld

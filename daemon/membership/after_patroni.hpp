@@ -3,6 +3,7 @@
 
 #include "commands/table.hpp"
 #include "services/services.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -18,6 +19,6 @@ void add_import_command(command_table& table, const import_context& ctx);
 [[nodiscard]] task<result<void>> check_no_other_manager(const node_services& ctx);
 
 // Reports Patroni's member slots, which retain WAL for nobody.
-task<void> watch_patroni_slots(import_context ctx);
+void add_patroni_slots_job(scheduler& jobs, const import_context& ctx);
 
 }  // namespace repld

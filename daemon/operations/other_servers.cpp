@@ -7,7 +7,6 @@
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "services/gather.hpp"
-#include "services/periodic.hpp"
 
 namespace repld {
 
@@ -94,8 +93,12 @@ task<other_servers> find_other_servers(const node_services& node) {
     co_return found;
 }
 
-task<void> other_server_watch::run() {
-    return periodically(node_.host, std::chrono::seconds(2), [this] { return check(); });
+void other_server_watch::add_jobs(scheduler& jobs) {
+    jobs.add({.name = "other servers",
+              .runs_in = situation::any,
+              .interval = every(std::chrono::seconds(2)),
+              .runs_at_start = false,
+              .run = [this] { return check(); }});
 }
 
 task<void> other_server_watch::check() {

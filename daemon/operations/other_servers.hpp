@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "services/services.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -22,7 +23,7 @@ struct other_servers {
 class other_server_watch {
 public:
     explicit other_server_watch(const node_services& node) : node_(node) {}
-    task<void> run();
+    void add_jobs(scheduler& jobs);
     [[nodiscard]] bool holds_pause() const { return holds_; }
 
 private:

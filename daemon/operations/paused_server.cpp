@@ -169,26 +169,27 @@ work_pause_watch::work_pause_watch(const node_services& node, question is_needed
     : cluster_(node.cluster),
       events_(node.events),
       host_(node.host),
-      is_needed_(std::move(is_needed)),
-      timer_(node.host.loop) {}
+      is_needed_(std::move(is_needed)) {}
 
-task<void> work_pause_watch::run() {
-    while (!host_.stopped()) {
-        co_await host_.beat.next(timer_, work_pause_interval);
-        if (!cluster_.leads() || cluster_.state() == nullptr || !cluster_.state()->paused)
-            events_.health.clear(late_resume);
-        if (host_.stopped() || host_.leaving() || !cluster_.leads() || cluster_.state() == nullptr)
-            continue;
-        const auto& paused = cluster_.state()->paused;
-        if (!paused || paused->work == 0) continue;
-        const nonce work = paused->work;
-        const bool needed = co_await is_needed_(work);
-        // The pause may be another one by now.
-        const cluster_state* known = cluster_.state();
-        if (!host_.stopped() && cluster_.leads() && known != nullptr &&
-            outlasts_its_work(*known, cluster_.id(), work, needed))
-            co_await end_pause(work);
-    }
+void work_pause_watch::add_jobs(scheduler& jobs) {
+    job_ = jobs.add({.name = "leftover pause",
+                     .runs_in = all_but(situation::shutdown),
+                     .interval = every(work_pause_interval),
+                     .runs_at_start = false,
+                     .run = [this] { return check(); }});
+}
+
+task<void> work_pause_watch::check() {
+    if (!cluster_.leads() || cluster_.state() == nullptr || !cluster_.state()->paused)
+        co_return events_.health.clear(late_resume);
+    const nonce work = cluster_.state()->paused->work;
+    if (work == 0) co_return;
+    const bool needed = co_await is_needed_(work);
+    // The pause may be another one by now.
+    const cluster_state* known = cluster_.state();
+    if (!host_.stopped() && cluster_.leads() && known != nullptr &&
+        outlasts_its_work(*known, cluster_.id(), work, needed))
+        co_await end_pause(work);
 }
 
 task<void> work_pause_watch::end_pause(nonce work) {

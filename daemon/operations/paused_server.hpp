@@ -8,6 +8,7 @@
 #include "core/cluster_state.hpp"
 #include "core/result.hpp"
 #include "services/services.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -46,18 +47,19 @@ public:
     // Whether an operation on this host needs the pause with that number, or may need it.
     using question = std::function<task<bool>(nonce work)>;
     work_pause_watch(const node_services& node, question is_needed);
-    task<void> run();
+    void add_jobs(scheduler& jobs);
     // Call this when the register has changed.
-    void soon() { timer_.cancel(); }
+    void soon() { job_.wake(); }
 
 private:
+    task<void> check();
     task<void> end_pause(nonce work);
 
     cluster_service& cluster_;
     event_service& events_;
     host_service& host_;
     question is_needed_;
-    asio::steady_timer timer_;
+    scheduler::handle job_;
 };
 
 }  // namespace repld

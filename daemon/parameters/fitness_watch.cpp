@@ -12,7 +12,6 @@
 #include "parameters/node_configuration.hpp"
 #include "platform/boottime.hpp"
 #include "platform/files.hpp"
-#include "services/periodic.hpp"
 
 namespace repld {
 
@@ -38,9 +37,14 @@ std::filesystem::path fitness_watch::file() const {
     return node_.host.config.paths.state / "fitness.json";
 }
 
-task<void> fitness_watch::run() {
-    co_await load();
-    co_await periodically(node_.host, stamp_interval, [this] { return round(); });
+void fitness_watch::add_jobs(scheduler& jobs) {
+    job_ = jobs.add({.name = "fitness",
+              .runs_in = situation::join | situation::shutdown,
+              .interval = every(stamp_interval),
+              .runs_at_start = false,
+              .prepare = [this] { return load(); },
+              .run = [this] { return round(); },
+              .otherwise = [this] { return follow_role(); }});
 }
 
 task<void> fitness_watch::load() {
@@ -60,7 +64,7 @@ task<void> fitness_watch::load() {
     verdict_ = fitness::unfit;
 }
 
-task<void> fitness_watch::round() {
+task<void> fitness_watch::follow_role() {
     const cluster_service& cluster = node_.cluster;
     if (!cluster.is_member() || (cluster.leads() && verdict_ != fitness::unfit)) {
         record_.reset();
@@ -68,11 +72,15 @@ task<void> fitness_watch::round() {
         co_await set_verdict(fitness::unknown);
     }
     node_.events.health.set("fitness", problems());  // they depend on the role and the priority
+}
+
+task<void> fitness_watch::round() {
+    co_await follow_role();
+    const cluster_service& cluster = node_.cluster;
     const node_status* const primary = node_.peers.status(cluster.leader());
     const postgres::observation& seen = node_.server->last();
-    // Without a primary the last verdict stays in force, and an election has the server to itself.
-    if (!cluster.is_member() || cluster.state()->switchover || node_.host.upgrading() ||
-        node_.server->busy() || primary == nullptr || !primary->writable ||
+    // Without a primary the last verdict stays in force.
+    if (!job_.may_run() || primary == nullptr || !primary->writable ||
         !(cluster.leads() ? seen.core.state == server_state::primary : seen.core.streaming))
         co_return;
     const std::string primary_stamp = primary->configuration_stamp;

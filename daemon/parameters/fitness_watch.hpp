@@ -10,6 +10,7 @@
 #include "api/parameters.hpp"
 #include "core/fitness.hpp"
 #include "services/services.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -35,7 +36,9 @@ public:
     explicit fitness_watch(const node_services& node) : node_(node) {}
 
     // Precondition: this is a data node.
-    task<void> run();
+    void add_jobs(scheduler& jobs);
+    // Restores the verdict of the previous daemon.
+    task<void> load();
 
     // A primary is unfit while it has defects that it had as a standby, and otherwise unknown.
     [[nodiscard]] fitness verdict() const { return verdict_; }
@@ -48,12 +51,13 @@ private:
     task<result<void>> fetch_reference(const api::node_configuration& own);
     task<void> note_failure(error why);
     task<void> set_verdict(fitness verdict);
-    task<void> load();
+    task<void> follow_role();
     // The reasons of an unfit node that is the primary or could become it.
     [[nodiscard]] std::vector<diagnostic> problems() const;
     [[nodiscard]] std::filesystem::path file() const;
 
     const node_services node_;
+    scheduler::handle job_;
     fitness verdict_ = fitness::unknown;
     std::optional<fitness_record> record_;
     std::string stored_;  // the content of the file; empty: there is none

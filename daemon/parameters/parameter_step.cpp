@@ -10,6 +10,7 @@
 #include "platform/boottime.hpp"
 #include "postgres/gate/gate_setting.hpp"
 #include "postgres/server/server_reload_errors.hpp"
+#include "async/delay.hpp"
 
 namespace repld {
 
@@ -172,11 +173,9 @@ private:
     // Some parameters change only for new sessions, so each attempt has its own.
     task<result<void>> await_reload() {
         const boot_time deadline = platform::boot_now() + step_limit;
-        asio::steady_timer pause(node_.host.loop);
         while (response_.state.running && !response_.state.needs_restart &&
                platform::boot_now() < deadline) {
-            pause.expires_after(verify_interval);
-            co_await pause.async_wait(as_result);
+            co_await async::delay(verify_interval);
             const auto fresh =
                 co_await postgres::connection::open(node_.host.conninfo.own_session(), step_limit);
             if (!fresh) co_return fresh.error();

@@ -116,30 +116,41 @@ api::no_fields pooler_keeper::end_restart() {
     return {};
 }
 
-task<void> pooler_keeper::run() {
-    for (const pooler& each : poolers_) host_.spawn(watch(each.how()));
-    co_await load();
-    while (!host_.stopped() && (record_ || !poolers_.empty())) {
-        if (!in_use_) co_await check();
-        // A change during the check does not end the next wait, so that wait is short.
-        const duration pause = record_ ? held_interval : check_interval;
-        co_await cluster_.changes.next(platform::boot_now() + pause);
+void pooler_keeper::add_jobs(scheduler& jobs) {
+    for (std::size_t i = 0; i < poolers_.size(); ++i) {
+        const auto answers = std::make_shared<bool>();
+        jobs.add({.name = fmt::format("pooler probe {}", i + 1),
+                  .runs_in = situation::any,
+                  .interval = [answers] { return *answers ? probe_interval : failed_probe_interval; },
+                  .run = std::bind_front(&pooler_keeper::probe, this, poolers_[i].how(), answers)});
     }
+    const auto interval = [this] {
+        if (record_) return held_interval;
+        return poolers_.empty() ? job::never : check_interval;
+    };
+    jobs.add({.name = "pooler routing",
+              .runs_in = situation::any,
+              .interval = interval,
+              .follows_changes = !poolers_.empty(),
+              .prepare = [this] { return load(); },
+              .run = [this] { return check_if_free(); }});
 }
 
-task<void> pooler_keeper::watch(config::pooler_section how) {
+task<void> pooler_keeper::check_if_free() {
+    if (!in_use_ && (record_ || !poolers_.empty())) co_await check();
+}
+
+task<void> pooler_keeper::probe(config::pooler_section how, std::shared_ptr<bool> answers) {
     const activity probing{"pooler", fmt::format("connect to the console of {}", pooler_name(how)),
                            "While the pooler is down, its clients cannot connect. Run \"systemctl "
                            "start pgbouncer\" on that node, or correct "
                            "poolers.console in repld.yaml."};
-    while (!host_.stopped()) {
-        auto probed = co_await probe_pooler(how);
-        // The message calls every server PostgreSQL; libpq's own words are in the detail.
-        if (!probed && !probed.error().detail.empty())
-            probed = error{probed.error().code, probed.error().detail};
-        events_.health.report(probing, probed);
-        co_await async::delay(probed ? probe_interval : failed_probe_interval);
-    }
+    auto probed = co_await probe_pooler(how);
+    // The message calls every server PostgreSQL; libpq's own words are in the detail.
+    if (!probed && !probed.error().detail.empty())
+        probed = error{probed.error().code, probed.error().detail};
+    events_.health.report(probing, probed);
+    *answers = probed.has_value();
 }
 
 task<void> pooler_keeper::end() {

@@ -12,6 +12,7 @@
 #include "poolers/pooler.hpp"
 #include "poolers/pooler_record.hpp"
 #include "services/services.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -20,7 +21,7 @@ public:
     explicit pooler_keeper(const node_services& services);
     void add_commands(command_table& table);
     // Precondition: a data node.
-    task<void> run();
+    void add_jobs(scheduler& jobs);
     // The daemon is about to end: resumes all poolers that are still paused, even if there is no
     // primary. Takes two seconds at most. The next start resumes the rest.
     task<void> end();
@@ -40,7 +41,8 @@ private:
     task<void> load();
     [[nodiscard]] task<result<void>> write(pooler_record record);
     void keep(pooler_record now);
-    task<void> watch(config::pooler_section how);
+    task<void> probe(config::pooler_section how, std::shared_ptr<bool> answers);
+    task<void> check_if_free();
     task<void> check();
     task<void> route(primary_address to);
     [[nodiscard]] std::vector<held_databases> to_release();

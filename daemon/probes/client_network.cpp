@@ -9,7 +9,6 @@
 #include "postgres/client/conninfo.hpp"
 #include "services/gather.hpp"
 #include "services/limits.hpp"
-#include "services/periodic.hpp"
 
 namespace repld {
 
@@ -97,8 +96,12 @@ void client_network_watch::add_commands(command_table& table) {
     table.add<api::client_addresses_request>(&client_network_watch::cluster_addresses, this);
 }
 
-task<void> client_network_watch::run() {
-    return periodically(host_, link_interval, [this] { return check(); });
+void client_network_watch::add_jobs(scheduler& jobs) {
+    jobs.add({.name = "client network",
+              .runs_in = all_but(situation::non_member),
+              .interval = every(link_interval),
+              .runs_at_start = false,
+              .run = [this] { return check(); }});
 }
 
 task<std::vector<member_addresses>> client_network_watch::ask_other_members() {
@@ -147,7 +150,6 @@ task<member_addresses> client_network_watch::addresses() {
 }
 
 task<void> client_network_watch::check() {
-    if (!cluster_.is_member()) co_return;
     co_await read_setting();
     // With a wildcard it is not known which interfaces matter.
     if (listen_.size() < 2 && known_.empty()) co_return events_.health.set("client network", {});

@@ -10,6 +10,7 @@
 #include "commands/table.hpp"
 #include "postgres/clone/clone_network.hpp"
 #include "services/services.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -26,7 +27,7 @@ public:
     explicit client_network_watch(const node_services& services);
     void add_commands(command_table& table);
     // Precondition: a data node.
-    task<void> run();
+    void add_jobs(scheduler& jobs);
 
 private:
     task<api::node_addresses> node_addresses();

@@ -1,7 +1,6 @@
 #include "probes/limit_overrides.hpp"
 
 #include "services/limits.hpp"
-#include "services/periodic.hpp"
 
 namespace repld {
 
@@ -16,17 +15,19 @@ task<void> drop_overrides(server_service& server, health_monitor& health) {
     const server_observation& seen = server.last().core;
     // The control file of a standby that does not stream may be about to change.
     const bool standby = seen.state == server_state::standby && seen.streaming;
-    if ((!standby && seen.state != server_state::primary) || server.busy()) co_return;
+    if (!standby && seen.state != server_state::primary) co_return;
     const auto dropped = co_await server.instance().drop_limit_overrides(standby, look_limit);
     health.report(override_removal, dropped);
 }
 
 }  // namespace
 
-task<void> watch_limit_overrides(host_service& host, server_service& server,
-                                 health_monitor& health) {
-    return periodically(host, override_interval,
-                        [&server, &health] { return drop_overrides(server, health); });
+void add_limit_overrides_job(scheduler& jobs, server_service& server, health_monitor& health) {
+    jobs.add({.name = "limit overrides",
+              .runs_in = all_but(situation::server_task),
+              .interval = every(override_interval),
+              .runs_at_start = false,
+              .run = [&server, &health] { return drop_overrides(server, health); }});
 }
 
 }  // namespace repld

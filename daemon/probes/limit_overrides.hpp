@@ -5,10 +5,10 @@
 #include "services/health.hpp"
 #include "services/host.hpp"
 #include "services/server.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
-task<void> watch_limit_overrides(host_service& host, server_service& server,
-                                 health_monitor& health);
+void add_limit_overrides_job(scheduler& jobs, server_service& server, health_monitor& health);
 
 }  // namespace repld

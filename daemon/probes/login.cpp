@@ -30,53 +30,47 @@ login_watch::login_watch(const node_services& services, secrets_writer& secrets,
       host_(services.host),
       server_(services.server),
       secrets_(secrets),
-      update_entry_(std::move(update_entry)),
-      timer_(host_.loop) {}
+      update_entry_(std::move(update_entry)) {}
 
-task<void> login_watch::run() {
-    unsigned failures = 0;
-    while (!host_.stopped()) {
-        const node_id checked_leader = cluster_.leader();
-        const bool streamed = server_ && (cluster_.leads() || server_->last().core.streaming);
-        diagnostic login;
-        if (server_) login = co_await check_login();
-        failures = login.text.empty() ? 0 : failures + 1;
-        // A single refusal may come from a server that was going down.
-        if (failures == 1) login = {};
-        std::string entry = co_await stop_if_replaced();
-        if (entry.empty()) entry = co_await update_entry_();
-        if (login != trouble_ || entry != entry_trouble_) {
-            trouble_ = std::move(login);
-            entry_trouble_ = std::move(entry);
-            on_change();
-            peers_.publish_status();
-        }
-        // A failure while the upstream was down must not outlast its return.
-        const bool soon = failures == 1 || (failures > 1 && !streamed) || cluster_.leader() == 0 ||
-                          cluster_.leader() != checked_leader;
-        const duration usual = host_.shares_process() ? shared_interval : relogin_interval;
-        const duration pause = soon ? recheck_interval : usual;
-        co_await wait_for_next_check(pause);
-    }
+void login_watch::add_jobs(scheduler& jobs) {
+    job declared{.name = "upstream login",
+                 .runs_in = situation::any,
+                 .interval = [this] { return pause_; },
+                 .run = [this, &jobs] { return check(jobs); }};
+    if (server_) declared.trigger = [this, &jobs] { return is_urgent(jobs.now()); };
+    job_ = jobs.add(std::move(declared));
 }
 
-// A changed password may be the reason why a standby does not stream or cannot be rewound, so such
-// a node does not wait for long.
-task<void> login_watch::wait_for_next_check(duration limit) {
-    const boot_time due = platform::boot_now() + limit;
-    const node_id leader = cluster_.leader();
-    for (requested_ = false; !requested_ && !host_.stopped();) {
-        const duration left = due - platform::boot_now();
-        if (!server_ || left <= recheck_interval) {
-            timer_.expires_after(left);
-            co_await timer_.async_wait(as_result);
-            co_return;
-        }
-        co_await host_.beat.next(timer_, recheck_interval);
-        if (!cluster_.leads() && !server_->last().core.streaming) co_return;
-        // A failure to log in to the previous primary no longer matters.
-        if (!trouble_.text.empty() && cluster_.leader() != leader) co_return;
+task<void> login_watch::check(const scheduler& jobs) {
+    checked_leader_ = cluster_.leader();
+    const bool streamed = server_ && (cluster_.leads() || server_->last().core.streaming);
+    diagnostic login;
+    if (server_) login = co_await check_login();
+    failures_ = login.text.empty() ? 0 : failures_ + 1;
+    // A single refusal may come from a server that was going down.
+    if (failures_ == 1) login = {};
+    std::string entry = co_await stop_if_replaced();
+    if (entry.empty()) entry = co_await update_entry_();
+    if (login != trouble_ || entry != entry_trouble_) {
+        trouble_ = std::move(login);
+        entry_trouble_ = std::move(entry);
+        on_change();
+        peers_.publish_status();
     }
+    // A failure while the upstream was down must not outlast its return.
+    const bool soon = failures_ == 1 || (failures_ > 1 && !streamed) || cluster_.leader() == 0 ||
+                      cluster_.leader() != checked_leader_;
+    const duration usual = host_.shares_process() ? shared_interval : relogin_interval;
+    pause_ = soon ? recheck_interval : usual;
+    checked_at_ = jobs.now();
+}
+
+// A changed password may be the reason why a standby does not stream or cannot be rewound. A
+// failure to log in to the previous primary no longer matters.
+bool login_watch::is_urgent(boot_time now) const {
+    return now - checked_at_ >= recheck_interval &&
+           ((!cluster_.leads() && !server_->last().core.streaming) ||
+            (!trouble_.text.empty() && cluster_.leader() != checked_leader_));
 }
 
 // R24: cuts the standby off if another host has taken this node's place. Otherwise it would take

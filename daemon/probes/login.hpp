@@ -9,6 +9,7 @@
 #include "checks/reach.hpp"
 #include "security/secret_changes.hpp"
 #include "services/services.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -18,11 +19,8 @@ public:
     // returns why it could not.
     login_watch(const node_services& services, secrets_writer& secrets,
                 std::function<task<std::string>()> update_entry);
-    task<void> run();
-    void soon() {
-        requested_ = true;
-        timer_.cancel();
-    }
+    void add_jobs(scheduler& jobs);
+    void soon() { job_.wake(); }
     // Why a new connection to its upstream would fail.
     [[nodiscard]] const diagnostic& trouble() const { return trouble_; }
     // Why this node's new settings could not be entered in the list of members.
@@ -32,7 +30,8 @@ public:
     std::function<void()> on_change = [] {};
 
 private:
-    task<void> wait_for_next_check(duration limit);
+    task<void> check(const scheduler& jobs);
+    [[nodiscard]] bool is_urgent(boot_time now) const;
     task<diagnostic> check_login();
     task<std::string> stop_if_replaced();
     task<bool> take_other_password(node_id to);
@@ -47,8 +46,11 @@ private:
     server_service* server_;
     secrets_writer& secrets_;
     std::function<task<std::string>()> update_entry_;
-    asio::steady_timer timer_;
-    bool requested_ = false;
+    scheduler::handle job_;
+    unsigned failures_ = 0;
+    node_id checked_leader_ = 0;
+    boot_time checked_at_{};
+    duration pause_{};
     diagnostic trouble_;
     std::string entry_trouble_;
 };

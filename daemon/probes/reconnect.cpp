@@ -22,31 +22,37 @@ std::string upstream_start(const node_services& node) {
     return status != nullptr && status->is_running() ? status->server_started_at : "";
 }
 
-bool waits_to_retry(const node_services& node) {
-    const postgres::observation& seen = node.server->last();
-    return seen.core.state == server_state::standby && seen.walreceiver == 0 &&
-           node.server->doing().empty();
-}
-
-}  // namespace
-
-task<void> hasten_reconnects(node_services node) {
-    std::string started;
+struct reconnects {
+    node_services node;
+    std::string started{};
     int reloads_left = 0;
-    const auto is_due = [&] {
+
+    bool is_due() {
         const std::string now = upstream_start(node);
         if (std::exchange(started, now) != now) reloads_left = now.empty() ? 0 : reconnect_reloads;
-        return node.host.stopped() || (reloads_left > 0 && waits_to_retry(node));
-    };
-    for (;;) {
-        co_await node.cluster.changes.until(is_due, boot_time::max());
-        if (node.host.stopped()) co_return;
+        const postgres::observation& seen = node.server->last();
+        return reloads_left > 0 && seen.core.state == server_state::standby &&
+               seen.walreceiver == 0 && node.server->doing().empty();
+    }
+
+    task<void> hasten() {
         --reloads_left;
         // After a failure PostgreSQL's own retry remains.
         static_cast<void>(co_await node.server->instance().reload(look_limit));
         co_await async::delay(reconnect_reload_interval);
         co_await node.server->observe();
     }
+};
+
+}  // namespace
+
+void add_reconnect_job(scheduler& jobs, const node_services& node) {
+    const auto state = std::make_shared<reconnects>(reconnects{node});
+    jobs.add({.name = "reconnect",
+              .runs_in = situation::any,
+              .trigger = [state] { return state->is_due(); },
+              .runs_at_start = false,
+              .run = [state] { return state->hasten(); }});
 }
 
 }  // namespace repld

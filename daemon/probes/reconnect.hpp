@@ -3,10 +3,12 @@
 
 #include "services/services.hpp"
 
+#include "services/scheduler.hpp"
+
 namespace repld {
 
-// PostgreSQL retries after wal_retrieve_retry_interval, and commits would wait as long. Runs until
-// the daemon stops. Precondition: a data node.
-task<void> hasten_reconnects(node_services node);
+// PostgreSQL retries after wal_retrieve_retry_interval, and commits would wait as long.
+// Precondition: a data node.
+void add_reconnect_job(scheduler& jobs, const node_services& node);
 
 }  // namespace repld

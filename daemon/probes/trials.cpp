@@ -5,7 +5,6 @@
 #include <algorithm>
 
 #include "checks/reach.hpp"
-#include "services/periodic.hpp"
 
 namespace repld {
 
@@ -43,13 +42,16 @@ follow_trials::follow_trials(const node_services& services)
       host_(services.host),
       server_(services.server) {}
 
-task<void> follow_trials::run() {
-    return periodically(host_, trial_check_interval, [this] { return try_those_due(); });
+void follow_trials::add_jobs(scheduler& jobs) {
+    jobs.add({.name = "follow trials",
+              .runs_in = all_but(situation::non_member | situation::join | situation::switchover),
+              .interval = every(trial_check_interval),
+              .runs_at_start = false,
+              .run = [this] { return try_those_due(); }});
 }
 
 task<void> follow_trials::try_those_due() {
     const cluster_state* s = cluster_.state();
-    if (!cluster_.is_member() || host_.joining() || s->switchover) co_return;
     std::erase_if(refusing_, [s](node_id id) { return s->find(id) == nullptr; });
     const auto due = due_.at(*s, cluster_.id(), platform::boot_now());
     for (const node_id id : due)

@@ -7,6 +7,7 @@
 #include <set>
 
 #include "services/services.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -37,7 +38,7 @@ private:
 class follow_trials {
 public:
     explicit follow_trials(const node_services& services);
-    task<void> run();
+    void add_jobs(scheduler& jobs);
     // The nodes that refused this server as a standby.
     [[nodiscard]] const std::set<node_id>& refusing() const { return refusing_; }
 

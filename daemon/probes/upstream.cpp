@@ -21,8 +21,7 @@ upstream_probe::upstream_probe(const node_services& services, foreign_slot_keepe
       host_(services.host),
       server_(services.server),
       foreign_slots_(foreign_slots),
-      on_missing_wal_(std::move(on_missing_wal)),
-      timer_(host_.loop) {}
+      on_missing_wal_(std::move(on_missing_wal)) {}
 
 void upstream_probe::forget_failure() {
     events_.health.clear(upstream_queries);
@@ -50,46 +49,48 @@ task<void> upstream_probe::ask(postgres::connection& upstream, node_id id) {
     co_await foreign_slots_.follow(upstream, id);
 }
 
-task<void> upstream_probe::run() {
-    std::unique_ptr<postgres::connection> to_upstream;
-    node_id connected_to = 0;
-    while (!host_.stopped()) {
-        const node_id upstream = server_->last().core.upstream;
-        const bool stops = cluster_.state() != nullptr && cluster_.state()->switchover &&
-                           cluster_.state()->switchover->from == upstream;
-        const bool wanted = server_->last().core.state == server_state::standby && upstream != 0 &&
-                            upstream != UINT32_MAX && !host_.joining() && !stops;
-        if (server_->last().core.state == server_state::primary) co_await foreign_slots_.remember();
-        if (!wanted || upstream != connected_to) {
-            to_upstream.reset();
-            connected_to = wanted ? upstream : 0;
-            answers_ = false;
-            events_.health.clear(upstream_queries);
-        }
-        if (wanted) {
-            if (!to_upstream || !to_upstream->usable()) {
-                auto opened = co_await postgres::connection::open(host_.conninfo.upstream(upstream),
-                                                                  upstream_limit);
-                if (opened)
-                    to_upstream = std::move(*opened);
-                else
-                    events_.health.failed(upstream_queries, opened.error());
-                // Commits that wait for this standby may hold every connection, and it may need a
-                // clone.
-                if (!opened && opened.error().kind == error_kind::too_many_connections &&
-                    !server_->last().core.streaming) {
-                    const auto brief = co_await postgres::open_source(
-                        host_.conninfo.upstream(upstream), upstream_limit);
-                    if (brief) co_await check_needed_wal(**brief, upstream);
-                }
-            }
-            if (to_upstream && to_upstream->usable())
-                co_await ask(*to_upstream, upstream);
+void upstream_probe::add_jobs(scheduler& jobs) {
+    job_ = jobs.add({.name = "upstream probe",
+                     .runs_in = situation::any,
+                     .interval = [this] { return std::max<duration>(cluster_.interval(), std::chrono::seconds(1)); },
+                     .never_late = true,
+                     .run = [this] { return probe(); }});
+}
+
+task<void> upstream_probe::probe() {
+    const node_id upstream = server_->last().core.upstream;
+    const bool stops = cluster_.state() != nullptr && cluster_.state()->switchover &&
+                       cluster_.state()->switchover->from == upstream;
+    const bool wanted = server_->last().core.state == server_state::standby && upstream != 0 &&
+                        upstream != UINT32_MAX && !host_.joining() && !stops;
+    if (server_->last().core.state == server_state::primary) co_await foreign_slots_.remember();
+    if (!wanted || upstream != connected_to_) {
+        session_.reset();
+        connected_to_ = wanted ? upstream : 0;
+        answers_ = false;
+        events_.health.clear(upstream_queries);
+    }
+    if (wanted) {
+        if (!session_ || !session_->usable()) {
+            auto opened = co_await postgres::connection::open(host_.conninfo.upstream(upstream),
+                                                              upstream_limit);
+            if (opened)
+                session_ = std::move(*opened);
             else
-                answers_ = false;
+                events_.health.failed(upstream_queries, opened.error());
+            // Commits that wait for this standby may hold every connection, and it may need a
+            // clone.
+            if (!opened && opened.error().kind == error_kind::too_many_connections &&
+                !server_->last().core.streaming) {
+                const auto brief = co_await postgres::open_source(
+                    host_.conninfo.upstream(upstream), upstream_limit);
+                if (brief) co_await check_needed_wal(**brief, upstream);
+            }
         }
-        const auto pause = std::max<duration>(cluster_.interval(), std::chrono::seconds(1));
-        co_await host_.beat.within(timer_, pause);
+        if (session_ && session_->usable())
+            co_await ask(*session_, upstream);
+        else
+            answers_ = false;
     }
 }
 

@@ -7,6 +7,7 @@
 #include "postgres/client/connection.hpp"
 #include "services/services.hpp"
 #include "slots/foreign_slots.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -15,13 +16,14 @@ public:
     // `on_missing_wal` gets the upstream that no longer has the WAL which this standby needs, or 0.
     upstream_probe(const node_services& services, foreign_slot_keeper& foreign_slots,
                    std::function<void(node_id)> on_missing_wal);
-    task<void> run();
-    void soon() { timer_.cancel(); }
+    void add_jobs(scheduler& jobs);
+    void soon() { job_.wake(); }
     // The standby has another upstream or state now, of which earlier probes say nothing.
     void forget_failure();
     [[nodiscard]] bool answers() const { return answers_; }
 
 private:
+    task<void> probe();
     task<void> ask(postgres::connection& upstream, node_id id);
     task<void> check_needed_wal(postgres::connection& upstream, node_id id);
 
@@ -31,7 +33,9 @@ private:
     server_service* server_;
     foreign_slot_keeper& foreign_slots_;
     std::function<void(node_id)> on_missing_wal_;
-    asio::steady_timer timer_;
+    scheduler::handle job_;
+    std::unique_ptr<postgres::connection> session_;
+    node_id connected_to_ = 0;
     bool answers_ = false;
 };
 

@@ -54,18 +54,15 @@ task<result<void>> node_daemon::start(net::control_server* startup) {
     co_await node_.upgrade.find_unfinished();
     if (auto r = node_.core.start(); !r) co_return r;
     if (node_.server) node_.server->start();
-    if (node_.archive) node_.archive->start();
-    if (node_.archiving) node_.archiving->start();
-    node_.start_loops();
+    node_.start_jobs();
     co_return result<void>{};
 }
 
 void node_daemon::stop() {
     if (node_.stopped) return;
     ending_.stopped = true;
-    node_.stop_loops();
+    node_.stop_jobs();
     node_.mesh.stop();
-    if (node_.archive) node_.archive->stop();
     if (node_.server) node_.server->stop();
     if (node_.guard) node_.guard->stop();
     node_.core.stop();
@@ -102,6 +99,7 @@ void node_daemon::on_peer_message(node_id from, const json& body) {
 void node_daemon::on_register_message(node_id from, message_received received) {
     if (received.from.from == from) node_.core.feed(std::move(received));
     node_.beat.strike();
+    node_.jobs.beat();
 }
 
 void node_daemon::core_changed(const node_view& now) {
@@ -125,7 +123,7 @@ void node_daemon::core_changed(const node_view& now) {
             node_.upstream.soon();
         }
     }
-    // A witness has no loop for its few events. The next heartbeat comes by here.
+    // A witness has no job for its few events. The next heartbeat comes by here.
     if (!node_.server && !node_.notes.pending().empty()) node_.metadata.hand_over_events();
     // A change that operators see does not wait for the next interval.
     visible_state visible{now.role, now.leader, now.writable};

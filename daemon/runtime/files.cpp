@@ -65,7 +65,6 @@ file_watch::file_watch(local_node& here, http_host& http, secrets_writer& secret
       http_(http),
       secrets_(secrets),
       all_(std::move(all)),
-      timer_(here.loop),
       stated_(here.config.node) {}
 
 // Off the loop.
@@ -131,9 +130,19 @@ task<void> file_watch::take_proofs(files_found& found) {
                     : fmt::format("now accepting the cluster key in \"{}\"", file));
 }
 
-task<void> file_watch::run() {
-    std::string kept_as;  // of which cluster the copies are
-    std::vector<diagnostic> told;
+void file_watch::add_jobs(scheduler& jobs) {
+    const auto interval = [this] {
+        const duration pause = logged_.empty() ? files_interval : wrong_files_interval;
+        return here_.shared != nullptr ? std::max(pause, shared_pause(here_.shared->nodes)) : pause;
+    };
+    job_ = jobs.add({.name = "host files",
+                     .runs_in = situation::any,
+                     .interval = interval,
+                     .never_late = true,
+                     .run = [this] { return check(); }});
+}
+
+task<void> file_watch::check() {
     const auto wanted = [this] {
         return here_.is_member() ? here_.state()->cluster + "\n" + here_.config.text +
                                        here_.proofs.secrets().key_hex() +
@@ -144,38 +153,32 @@ task<void> file_watch::run() {
                                             : "")
                                  : std::string("-");
     };
-    while (!here_.stopped) {
-        const std::string now = wanted();
-        auto found = co_await look(now != kept_as);
-        if (here_.stopped) co_return;
-        if (found) co_await take_proofs(*found);
-        const bool mended = found && !troubles_.empty() && found->troubles.empty();
-        if (found) {
-            kept_as = now;
-            if (const auto& config = found->config) stated_ = config->node;
-            troubles_ = std::move(found->troubles);
-        }
-        const auto is_of_files = [this](const diagnostic& t) {
-            return std::find(troubles_.begin(), troubles_.end(), t) != troubles_.end();
-        };
-        const auto all = all_();
-        for (const diagnostic& t : all)
-            if (std::find(told.begin(), told.end(), t) == told.end())
-                here_.log.error(
-                    is_of_files(t) ? fmt::format("{}; continuing with the last valid files", t.text)
-                                   : t.text);
-        told = all;
-        // A reload may have applied the corrected file already.
-        if (mended && found->config && found->config->text != here_.config.text) {
-            const result<config::host_config> fresh(std::move(*found->config));
-            take(fresh);
-        }
-        if (found && wanted() != kept_as) continue;  // it became a member meanwhile
-        duration pause = told.empty() ? files_interval : wrong_files_interval;
-        if (here_.shared != nullptr) pause = std::max(pause, shared_pause(here_.shared->nodes));
-        timer_.expires_after(pause);
-        co_await timer_.async_wait(as_result);
+    const std::string now = wanted();
+    auto found = co_await look(now != kept_as_);
+    if (here_.stopped) co_return;
+    if (found) co_await take_proofs(*found);
+    const bool mended = found && !troubles_.empty() && found->troubles.empty();
+    if (found) {
+        kept_as_ = now;
+        if (const auto& config = found->config) stated_ = config->node;
+        troubles_ = std::move(found->troubles);
     }
+    const auto is_of_files = [this](const diagnostic& t) {
+        return std::find(troubles_.begin(), troubles_.end(), t) != troubles_.end();
+    };
+    const auto all = all_();
+    for (const diagnostic& t : all)
+        if (std::find(logged_.begin(), logged_.end(), t) == logged_.end())
+            here_.log.error(
+                is_of_files(t) ? fmt::format("{}; continuing with the last valid files", t.text)
+                               : t.text);
+    logged_ = all;
+    // A reload may have applied the corrected file already.
+    if (mended && found->config && found->config->text != here_.config.text) {
+        const result<config::host_config> fresh(std::move(*found->config));
+        take(fresh);
+    }
+    if (found && wanted() != kept_as_) job_.wake();  // it became a member meanwhile
 }
 
 task<void> file_watch::reload(std::filesystem::path file) {

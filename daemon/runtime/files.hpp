@@ -11,6 +11,7 @@
 #include "config/host_config.hpp"
 #include "core/result.hpp"
 #include "host_files.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -23,8 +24,8 @@ public:
     // `all`: the troubles of this host, those of these files included.
     file_watch(local_node& here, http_host& http, secrets_writer& secrets,
                std::function<std::vector<diagnostic>()> all);
-    task<void> run();
-    void soon() { timer_.cancel(); }
+    void add_jobs(scheduler& jobs);
+    void soon() { job_.wake(); }
     // Reads the changed configuration.
     task<void> reload(std::filesystem::path file);
     [[nodiscard]] const std::vector<diagnostic>& troubles() const { return troubles_; }
@@ -32,6 +33,7 @@ public:
     [[nodiscard]] const config::node_section& stated() const { return stated_; }
 
 private:
+    task<void> check();
     task<result<files_found>> look(bool keep);
     void take(const result<config::host_config>& fresh);
     task<void> take_proofs(files_found& found);
@@ -40,7 +42,9 @@ private:
     http_host& http_;
     secrets_writer& secrets_;
     std::function<std::vector<diagnostic>()> all_;
-    asio::steady_timer timer_;
+    scheduler::handle job_;
+    std::string kept_as_;  // what the copies are of
+    std::vector<diagnostic> logged_;
     std::vector<diagnostic> troubles_;
     config::node_section stated_;
 };

@@ -36,6 +36,10 @@ const char* halt_name(const action& a) {
     return nullptr;
 }
 
+bool tests_hang_jobs() {
+    return std::getenv("REPLD_HANG_JOBS") != nullptr;
+}
+
 halt_point::halt_point() {
     if (const char* file = std::getenv("REPLD_HALT_FILE")) file_ = file;
 }

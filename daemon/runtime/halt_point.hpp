@@ -13,6 +13,9 @@ namespace repld {
 // "restart", "rejoin", "follow"; null: no test halts there.
 const char* halt_name(const action& a);
 
+// REPLD_HANG_JOBS is set: every job of the scheduler hangs from its first run on.
+[[nodiscard]] bool tests_hang_jobs();
+
 class halt_point {
 public:
     // From REPLD_HALT_FILE: while that file exists and names an action, the process halts once

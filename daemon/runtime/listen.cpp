@@ -28,11 +28,9 @@ std::optional<std::pair<dev_t, ino_t>> folder_at(const std::filesystem::path& pa
 
 listener::listener(local_node& here, net::request_handler answer)
     : here_(here),
-      control_(here.loop.get_executor(), std::move(answer), log_sink_of(here.log)),
-      timer_(here.loop) {}
+      control_(here.loop.get_executor(), std::move(answer), log_sink_of(here.log)) {}
 
 void listener::stop() {
-    timer_.cancel();
     control_.stop();
 }
 
@@ -67,34 +65,40 @@ void listener::note(const result<void>& taken) {
     trouble_ = now_wrong;
 }
 
+void listener::add_jobs(scheduler& jobs) {
+    jobs.add({.name = "listeners",
+              .runs_in = situation::any,
+              .interval = [this] { return interval(); },
+              .runs_at_start = false,
+              .prepare = at_once([this] { folder_ = folder_at(here_.config.paths.run); }),
+              .run = at_once([this] { check(); })});
+}
+
+duration listener::interval() const {
+    const bool quiet = here_.shared != nullptr && trouble_.text.empty();
+    return quiet ? shared_listen_interval : listen_again_interval;
+}
+
 // The kernel answers from memory: the run directory is on a tmpfs.
-task<void> listener::run() {
-    auto folder = folder_at(here_.config.paths.run);
-    duration lost{};
-    while (!here_.stopped) {
-        const bool quiet = here_.shared != nullptr && trouble_.text.empty();
-        const duration interval = quiet ? shared_listen_interval : listen_again_interval;
-        co_await here_.beat.next(timer_, interval);
-        if (here_.stopped) co_return;
-        result<void> taken = take();
-        if (taken && control_.is_found()) lost = duration::zero();
-        if (taken && !control_.is_found()) {
-            std::error_code ignored;
-            std::filesystem::create_directories(here_.config.paths.run, ignored);
-            const auto now = folder_at(here_.config.paths.run);
-            if (!now)
-                taken = error{errc::io,
-                              fmt::format("the run directory \"{}\" was removed",
-                                          here_.config.paths.run.string()),
-                              "replctl cannot reach this daemon, and after a restart repld could "
-                              "not reach its guard.",
-                              "Create it with mode 0700, owned by the user that runs repld."};
-            else if (now != folder || (lost += interval) >= new_socket_after)
-                taken = control_.listen_again();
-            if (now && taken) folder = now;
-        }
-        note(taken);
+void listener::check() {
+    result<void> taken = take();
+    if (taken && control_.is_found()) lost_ = duration::zero();
+    if (taken && !control_.is_found()) {
+        std::error_code ignored;
+        std::filesystem::create_directories(here_.config.paths.run, ignored);
+        const auto now = folder_at(here_.config.paths.run);
+        if (!now)
+            taken = error{errc::io,
+                          fmt::format("the run directory \"{}\" was removed",
+                                      here_.config.paths.run.string()),
+                          "replctl cannot reach this daemon, and after a restart repld could "
+                          "not reach its guard.",
+                          "Create it with mode 0700, owned by the user that runs repld."};
+        else if (now != folder_ || (lost_ += interval()) >= new_socket_after)
+            taken = control_.listen_again();
+        if (now && taken) folder_ = now;
     }
+    note(taken);
 }
 
 }  // namespace repld

@@ -6,6 +6,7 @@
 #include "core/result.hpp"
 #include "host_files.hpp"
 #include "net/control_server.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -16,17 +17,21 @@ public:
     listener(local_node& here, net::request_handler answer);
     // Before take(). Continues on the socket of `earlier`, if it has one.
     void take_over(net::control_server& earlier);
-    // Before run(). errc::configuration, io or refused when one of them cannot be taken.
+    // Before its job runs. errc::configuration, io or refused when one of them cannot be taken.
     result<void> take();
     void note(const result<void>& taken);
-    task<void> run();
+    void add_jobs(scheduler& jobs);
     void stop();
     [[nodiscard]] const diagnostic& trouble() const { return trouble_; }
 
 private:
+    [[nodiscard]] duration interval() const;
+    void check();
+
     local_node& here_;
     net::control_server control_;
-    asio::steady_timer timer_;
+    std::optional<std::pair<dev_t, ino_t>> folder_;  // the run directory that has the socket
+    duration lost_{};                                // how long the socket has been missing
     diagnostic trouble_;
     bool takes_peers_ = false;
     bool takes_requests_ = false;

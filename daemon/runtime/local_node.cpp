@@ -125,7 +125,6 @@ core_effects local_node::effects_for(const node_hooks& hooks) {
         without_leader.look(now.leader != 0, platform::boot_now());
         more(now);
         changes.notify();
-        if (archive) archive->note_change();
     };
     effects.order_guard = [this](const guard_order& o) {
         if (guard) guard->order(o);
@@ -193,6 +192,15 @@ void local_node::use_reloaded(const config::host_config& fresh) {
         config.postgres->accept_differences = fresh.postgres->accept_differences;
     }
     for (const std::string& warning : fresh.warnings) log.warning(warning);
+}
+
+situation local_node::current_situation() const {
+    const auto when = [](bool holds, situation is) { return holds ? is : situation::normal; };
+    return when(!is_member(), situation::non_member) | when(joining.under_way(), situation::join) |
+           when(operations.owns_server(), situation::upgrade) |
+           when(state() != nullptr && state()->switchover, situation::switchover) |
+           when(server_ && server_->busy(), situation::server_task) |
+           when(leaving, situation::shutdown);
 }
 
 net::hello local_node::own_hello() const {

@@ -27,6 +27,7 @@
 #include "services/task_health.hpp"
 #include "shared_process.hpp"
 #include "status/status_board.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -128,6 +129,7 @@ public:
     health_monitor& health = events_.health;
     change_signal& changes = cluster_->changes;
 
+    scheduler jobs{loop.get_executor(), platform::boot_now, [this] { return current_situation(); }};
     task_health task_outcomes{health};
     join_state joining;
     leader_absence without_leader{process.started};
@@ -148,6 +150,7 @@ public:
     status_exchange* exchange = nullptr;  // set by node_parts, before anything runs
 
 private:
+    [[nodiscard]] situation current_situation() const;
     [[nodiscard]] std::optional<boot_time> last_sign_of(node_id peer) const;
     [[nodiscard]] result<void> admit(const net::hello& caller,
                                      const net::link_origin& origin) const;

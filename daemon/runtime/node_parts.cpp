@@ -32,6 +32,7 @@
 #include "security/secret_commands.hpp"
 #include "status/http.hpp"
 #include "whatif/whatif.hpp"
+#include "halt_point.hpp"
 
 namespace repld {
 
@@ -79,6 +80,7 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
       trial(services),
       late_pauses(services, [this](nonce work) { return needs_pause(work); }) {
     exchange = &statuses;
+    changes.listener = [this] { jobs.changed(); };
     health.add_source([this] { return host_troubles(); });
     login.on_change = [this] { files.soon(); };  // which logs it
     add_upgrade_commands(commands, upgrading, upgrade, trial);
@@ -112,6 +114,7 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
         slots.promotion().cancel_restart = [this] { maintenance->stops.cancel_announcement(); };
     }
     add_cluster_commands();
+    add_jobs();
 }
 
 void node_parts::add_cluster_commands() {
@@ -156,43 +159,56 @@ void node_parts::add_cluster_commands() {
 
 node_parts::~node_parts() = default;
 
-void node_parts::start_loops() {
-    const auto run = [this](task<void> work) { services.host.spawn(std::move(work)); };
-    run(statuses.run([this] {
-        if (server) peers.check_refusals();
-    }));
-    run(files.run());
-    run(listening.run());
-    run(login.run());
-    http.use(config.http);
+void node_parts::add_jobs() {
+    const auto once = [this](const char* name, std::function<task<void>()> work) {
+        jobs.add({.name = name, .runs_in = situation::any, .run = std::move(work)});
+    };
+    statuses.add_jobs(jobs);
+    files.add_jobs(jobs);
+    listening.add_jobs(jobs);
+    login.add_jobs(jobs);
+    http.add_jobs(jobs);
     if (!server) return;
-    run(metadata.run());
-    run(lost::expire_periodically(services));
-    run(failovers.run());
-    run(slots.run());
-    run(watch_patroni_slots({services, slots}));
-    run(upstream.run());
-    run(hasten_reconnects(services));
-    run(watch_planned_switchovers(services));
-    run(trials.run());
-    run(own_fitness.run());
-    run(clients.run());
-    run(watch_limit_overrides(services.host, *services.server, health));
-    run(own_poolers.run());
-    run(poolers.release_at_start());
-    maintenance->start();
-    run(inquiry.run());
-    run(upgrade.recover());
-    run(after_upgrade.run());
-    run(resume_restore_at_start(restores));
-    run(resume_rolling_restart(switching));
-    run(late_pauses.run());
-    run(other_server.run());
-    run(trial.sweep());
+    archive->add_jobs(jobs);
+    archiving->add_jobs(jobs);
+    jobs.add({.name = "link refusals",
+              .runs_in = situation::any,
+              .interval = [this] { return services.cluster.interval(); },
+              .run = at_once([this] { peers.check_refusals(); })});
+    metadata.add_jobs(jobs);
+    lost::add_expiry_job(jobs, services);
+    failovers.add_jobs(jobs);
+    slots.add_jobs(jobs);
+    add_patroni_slots_job(jobs, {services, slots});
+    upstream.add_jobs(jobs);
+    add_reconnect_job(jobs, services);
+    add_planned_switchover_job(jobs, services);
+    trials.add_jobs(jobs);
+    own_fitness.add_jobs(jobs);
+    clients.add_jobs(jobs);
+    add_limit_overrides_job(jobs, *services.server, health);
+    own_poolers.add_jobs(jobs);
+    once("pooler release", [this] { return poolers.release_at_start(); });
+    maintenance->add_jobs(jobs);
+    inquiry.add_jobs(jobs);
+    upgrade.add_jobs(jobs);
+    after_upgrade.add_jobs(jobs);
+    once("restore recovery", [this] { return resume_restore_at_start(restores); });
+    once("restart recovery", [this] { return resume_rolling_restart(switching); });
+    late_pauses.add_jobs(jobs);
+    other_server.add_jobs(jobs);
+    once("trial upgrade cleanup", [this] { return trial.sweep(); });
 }
 
-// The loops that sleep end with the event loop, or see host_service::stopped() when they wake up.
-void node_parts::stop_loops() {
+void node_parts::start_jobs() {
+    http.use(config.http);
+    if (tests_hang_jobs()) jobs.hang_all();
+    jobs.start();
+}
+
+// A job that is running ends with the event loop, or when it sees host_service::stopped().
+void node_parts::stop_jobs() {
+    jobs.stop();
     http.stop();
     listening.stop();
     changes.notify();

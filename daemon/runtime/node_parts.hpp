@@ -1,5 +1,5 @@
 // The wiring: constructs every feature from the services of local_node, registers its commands and
-// starts its background work.
+// declares its jobs.
 #pragma once
 
 #include <memory>
@@ -48,9 +48,8 @@ public:
     node_parts(asio::io_context& event_loop, daemon_start start, logging::logger& logger,
                node_hooks hooks);
     ~node_parts();
-    // Each loop runs until stop(); those of a server only where there is one.
-    void start_loops();
-    void stop_loops();
+    void start_jobs();
+    void stop_jobs();
 
     // Every problem of this node, including host_troubles().
     [[nodiscard]] std::vector<diagnostic> troubles() const { return health.problems(); }
@@ -104,6 +103,7 @@ public:
 
 private:
     void add_cluster_commands();
+    void add_jobs();
 };
 
 }  // namespace repld

@@ -13,6 +13,7 @@ constexpr duration longest_wait = std::chrono::seconds(1);
 
 void change_signal::notify() {
     for (asio::steady_timer* one : *waiting_) one->cancel();
+    listener();
 }
 
 task<void> change_signal::next(boot_time deadline) {

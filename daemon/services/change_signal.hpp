@@ -1,6 +1,7 @@
 // Wakes coroutines that wait for a condition. Event loop only.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <set>
 
@@ -13,6 +14,8 @@ namespace repld {
 class change_signal {
 public:
     void notify();
+    // Called by notify().
+    std::function<void()> listener = [] {};
     // Returns at the next notify(), at `deadline`, and within a second: some values that people see
     // change without a notify().
     task<void> next(boot_time deadline);

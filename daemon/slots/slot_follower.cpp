@@ -348,15 +348,15 @@ task<void> slot_follower::check_plugins(const api::sync_slots_request& report) {
 task<void> slot_follower::yield_to_replay() {
     slot_session watcher(host_);
     const std::string any_database;
-    while (!host_.stopped()) {
-        co_await async::delay(conflict_poll_interval);
-        if (!*following_) break;
+    co_await async::delay(conflict_poll_interval);
+    while (*following_ && !host_.stopped()) {
         std::string sql = fmt::format(
             "SELECT pg_cancel_backend(a.pid) FROM pg_stat_activity a, pg_stat_activity s WHERE "
             "a.pid = {} AND a.state = 'active' AND a.query LIKE '%slot_advance%' AND "
             "s.backend_type = 'startup' AND s.wait_event = 'RecoveryConflictSnapshot'",
             session_.backend_pid());
         static_cast<void>(co_await watcher.query(std::move(sql), any_database, 1s));
+        co_await async::delay(conflict_poll_interval);
     }
     yielding_ = false;
 }

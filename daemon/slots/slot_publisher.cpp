@@ -12,6 +12,7 @@
 #include "protocol/base64.hpp"
 #include "services/limits.hpp"
 #include "slots/slot_reports.hpp"
+#include "async/delay.hpp"
 
 namespace repld {
 
@@ -534,7 +535,6 @@ bool slot_publisher::should_wait_for(node_id target) const {
 task<void> slot_publisher::wait_for(node_id target, boot_time deadline,
                                     std::function<bool(const std::string&)> proceed) {
     deadline = std::min(deadline, platform::boot_now() + switchover_wait_limit);
-    asio::steady_timer pause(host_.loop);
     slot_names restarted_for;
     while (cluster_.leads() && cluster_.find(target) != nullptr &&
            platform::boot_now() < deadline) {
@@ -553,8 +553,7 @@ task<void> slot_publisher::wait_for(node_id target, boot_time deadline,
             const auto loaded = co_await peers_.call(target, request);
             if (!loaded) co_return;
         }
-        pause.expires_after(switchover_poll_interval);
-        co_await pause.async_wait(as_result);
+        co_await async::delay(switchover_poll_interval);
         co_await refresh(target);
     }
 }

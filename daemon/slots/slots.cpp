@@ -47,6 +47,11 @@ const activity synchronized_slots_upkeep{"slots", "update synchronized_standby_s
                                          "Logical subscribers may wait for a former member."};
 const activity standby_settings{"settings", "apply the standby settings of repld.yaml"};
 
+void clear_upkeep(health_monitor& health) {
+    for (const activity* each : {&slot_upkeep, &synchronized_slots_upkeep, &standby_settings})
+        health.clear(*each);
+}
+
 bool is_own_slot(const postgres::slot_facts& slot) {
     return is_repld_slot(slot.name) && !is_helper_slot(slot.name);
 }
@@ -77,8 +82,6 @@ slot_keeper::slot_keeper(const node_services& services)
       events_(services.events),
       host_(services.host),
       server_(services.server),
-      timer_(host_.loop),
-      failover_timer_(host_.loop),
       store_(services),
       follower_(services, store_),
       promotion_(services, store_, follower_),
@@ -102,55 +105,64 @@ task<void> slot_keeper::run_failover() {
                !server_->last().in_recovery && !server_->last().by_files && !host_.leaving() &&
                !host_.upgrading() && !cluster_.state()->switchover;
     };
-    while (!host_.stopped()) {
-        // A start needs to know the copies, also while there is no primary.
-        if (cluster_.is_member()) co_await store_.load();
-        if (is_serving()) co_await promotion_.finish_promotion();
-        if (is_serving())
-            co_await publisher_.publish();
-        else if (!cluster_.leads())
-            publisher_.reset();
-        acknowledger_.warn();
-        if (is_serving()) co_await promotion_.leave_fork_segment();
-        if (cluster_.is_member() && !host_.joining() && !host_.upgrading())
-            co_await limits_.enforce();
-        if (cluster_.state() != nullptr && !cluster_.is_member() && !host_.joining())
-            co_await follower_.drop_copies();
-        co_await host_.beat.next(failover_timer_, failover_interval);
-    }
+    // A start needs to know the copies, also while there is no primary.
+    if (cluster_.is_member()) co_await store_.load();
+    if (is_serving()) co_await promotion_.finish_promotion();
+    if (is_serving())
+        co_await publisher_.publish();
+    else if (!cluster_.leads())
+        publisher_.reset();
+    acknowledger_.warn();
+    if (is_serving()) co_await promotion_.leave_fork_segment();
+    if (cluster_.is_member() && !host_.joining() && !host_.upgrading())
+        co_await limits_.enforce();
+    if (cluster_.state() != nullptr && !cluster_.is_member() && !host_.joining())
+        co_await follower_.drop_copies();
 }
 
-task<void> slot_keeper::run() {
-    host_.spawn(run_failover());
-    host_.spawn(watch_for_stranded_receivers({cluster_, peers_, events_, host_, server_}));
-    bool may_have_joiners = cluster_.is_member() && cluster_.state()->leader == cluster_.id();
-    while (!host_.stopped()) {
-        const auto server = server_->last().core.state;
-        // At its end the daemon lets slots go (release()): they must not come back.
-        const bool up = !host_.leaving() &&
-                        (server == server_state::primary || server == server_state::standby);
-        const bool joins = host_.joining();
-        const bool left = cluster_.durable().has_left() && !joins;
-        if (left && server == server_state::standby && !server_->last().core.marked.empty())
-            co_await let_server_go();
-        const cluster_state* s = cluster_.state();
-        if (s != nullptr && up && !left && !joins && !s->switchover) {
-            if (std::exchange(may_have_joiners, false) && s->leader == cluster_.id())
-                recall_joiners();
-            co_await maintain(*s);
-        } else if (s != nullptr && up && !cluster_.is_member() && !joins) {
-            const auto dropped = co_await drop_left();
-            failed_ = !dropped;
-            events_.health.report(slot_upkeep, dropped);
-        } else {
-            events_.health.clear(slot_upkeep);
-            events_.health.clear(synchronized_slots_upkeep);
-            events_.health.clear(standby_settings);
-        }
-        const bool waits = failed_ || (s != nullptr && !up);
-        timer_.expires_after(waits ? duration(std::chrono::seconds(1)) : slots_interval);
-        co_await timer_.async_wait(as_result);
+void slot_keeper::add_jobs(scheduler& jobs) {
+    failover_job_ = jobs.add({.name = "slot failover",
+                              .runs_in = situation::any,
+                              .interval = every(failover_interval),
+                              .run = [this] { return run_failover(); }});
+    add_stranded_receivers_job(jobs, {cluster_, peers_, events_, host_, server_});
+    const auto interval = [this] {
+        const bool waits = failed_ || (cluster_.state() != nullptr && !is_up());
+        return waits ? duration(std::chrono::seconds(1)) : slots_interval;
+    };
+    const auto note_role = [this] {
+        may_have_joiners_ = cluster_.is_member() && cluster_.state()->leader == cluster_.id();
+    };
+    // At its end the daemon lets slots go (release()): they must not come back.
+    upkeep_job_ = jobs.add(
+        {.name = "slot upkeep",
+         .runs_in = all_but(situation::join | situation::switchover | situation::shutdown),
+         .interval = interval,
+         .never_late = true,
+         .prepare = at_once(note_role),
+         .run = [this] { return keep_up(); },
+         .otherwise = at_once([this] { clear_upkeep(events_.health); })});
+}
+
+bool slot_keeper::is_up() const {
+    const auto server = server_->last().core.state;
+    return server == server_state::primary || server == server_state::standby;
+}
+
+task<void> slot_keeper::keep_up() {
+    const bool left = cluster_.durable().has_left();
+    if (left && server_->last().core.state == server_state::standby &&
+        !server_->last().core.marked.empty())
+        co_await let_server_go();
+    const cluster_state* s = cluster_.state();
+    if (s == nullptr || !is_up() || !upkeep_job_.may_run()) co_return clear_upkeep(events_.health);
+    if (left) {
+        const auto dropped = co_await drop_left();
+        failed_ = !dropped;
+        co_return events_.health.report(slot_upkeep, dropped);
     }
+    if (std::exchange(may_have_joiners_, false) && s->leader == cluster_.id()) recall_joiners();
+    co_await maintain(*s);
 }
 
 // A slot protects the WAL that its member has not received. On a primary an unused slot stays where

@@ -13,6 +13,7 @@
 #include "slots/slot_limits.hpp"
 #include "slots/slot_promotion.hpp"
 #include "slots/slot_publisher.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -20,10 +21,10 @@ class slot_keeper {
 public:
     explicit slot_keeper(const node_services& services);
     // Precondition: a data node. Only release() may be called on a witness.
-    task<void> run();
+    void add_jobs(scheduler& jobs);
     void soon() {
-        timer_.cancel();
-        failover_timer_.cancel();
+        upkeep_job_.wake();
+        failover_job_.wake();
     }
     void add_commands(command_table& table);
     [[nodiscard]] slot_follower& follower() { return follower_; }
@@ -60,6 +61,8 @@ public:
 private:
     [[nodiscard]] std::vector<std::string> wanted() const;
     [[nodiscard]] std::vector<std::string> coming() const;
+    [[nodiscard]] bool is_up() const;
+    task<void> keep_up();
     task<void> run_failover();
     [[nodiscard]] std::map<std::string, lsn> received_positions(const cluster_state& s) const;
     void report_overrun_delays(const cluster_state& s);
@@ -75,8 +78,9 @@ private:
     event_service& events_;
     host_service& host_;
     server_service* server_;
-    asio::steady_timer timer_;
-    asio::steady_timer failover_timer_;
+    scheduler::handle upkeep_job_;
+    scheduler::handle failover_job_;
+    bool may_have_joiners_ = false;  // that the previous daemon has admitted
     slot_store store_;
     slot_follower follower_;
     slot_promotion promotion_;

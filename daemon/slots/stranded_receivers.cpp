@@ -11,7 +11,6 @@
 #include "postgres/format/wal_file.hpp"
 #include "postgres/server/server_log.hpp"
 #include "services/limits.hpp"
-#include "services/periodic.hpp"
 #include "slots/copy_plan.hpp"
 #include "slots/slot_outcome.hpp"
 
@@ -112,10 +111,13 @@ task<void> check_receivers(const node_services& node, receivers& known) {
 
 }  // namespace
 
-task<void> watch_for_stranded_receivers(node_services node) {
-    receivers known;
-    std::function<task<void>()> round = [&] { return check_receivers(node, known); };
-    co_await periodically(node.host, std::chrono::seconds(5), std::move(round));
+void add_stranded_receivers_job(scheduler& jobs, const node_services& node) {
+    const auto known = std::make_shared<receivers>();
+    jobs.add({.name = "stranded receivers",
+              .runs_in = situation::any,
+              .interval = every(std::chrono::seconds(5)),
+              .runs_at_start = false,
+              .run = [node, known] { return check_receivers(node, *known); }});
 }
 
 }  // namespace repld

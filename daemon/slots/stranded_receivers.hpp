@@ -3,9 +3,11 @@
 
 #include "services/services.hpp"
 
+#include "services/scheduler.hpp"
+
 namespace repld {
 
 // Runs until the daemon stops.
-[[nodiscard]] task<void> watch_for_stranded_receivers(node_services node);
+void add_stranded_receivers_job(scheduler& jobs, const node_services& node);
 
 }  // namespace repld

@@ -24,15 +24,23 @@ http_host::http_host(asio::any_io_executor executor, net::http_handler handler,
     : executor_(std::move(executor)),
       handler_(std::move(handler)),
       log_(log),
-      health_(health),
-      again_(executor_) {}
+      health_(health) {}
+
+void http_host::add_jobs(scheduler& jobs) {
+    const auto retry = [this] {
+        if (wanted_ && server_->port() == 0) try_to_listen();
+    };
+    retry_job_ = jobs.add({.name = "HTTP listener",
+                           .runs_in = situation::any,
+                           .runs_at_start = false,
+                           .run = at_once(retry)});
+}
 
 void http_host::use(const std::optional<config::http_section>& wanted) {
     const bool same = wanted ? wanted_ && wanted->listen == wanted_->listen : !wanted_;
     if (same) return;
     // Frees the old address first: a single address and "*" cannot be taken at the same time.
     server_.reset();
-    again_.cancel();
     trouble_.clear();
     health_.clear(http_listening);
     wanted_ = wanted;
@@ -54,12 +62,7 @@ void http_host::try_to_listen() {
     trouble_ = now_wrong;
     if (!taken) taken = error{taken.error().code, taken.error().message, taken.error().detail};
     health_.report(http_listening, taken);
-    if (taken) return;
-    again_.expires_after(listen_retry);
-    again_.async_wait([this](const boost::system::error_code& ended) {
-        // A timer that had expired before use() was called still ends here.
-        if (!ended && wanted_ && server_->port() == 0) try_to_listen();
-    });
+    if (!taken) retry_job_.wake(listen_retry);
 }
 
 std::optional<api::http_report> http_host::describe() const {

@@ -12,6 +12,7 @@
 #include "logging/log.hpp"
 #include "net/http_server.hpp"
 #include "services/health.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -20,6 +21,7 @@ public:
     http_host(asio::any_io_executor executor, net::http_handler handler, logging::logger& log,
               health_monitor& health);
 
+    void add_jobs(scheduler& jobs);
     // Listens on the address in `wanted` from now on; nothing: switched off. If the address cannot
     // be taken, that is logged and tried again. It does not end the daemon, which may keep a
     // primary, and the address may be one that moves between hosts.
@@ -39,7 +41,7 @@ private:
     std::optional<config::http_section> wanted_;
     std::unique_ptr<net::http_server> server_;
     std::string trouble_;
-    asio::steady_timer again_;
+    scheduler::handle retry_job_;
 };
 
 }  // namespace repld

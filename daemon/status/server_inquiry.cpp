@@ -27,8 +27,6 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr duration inquiry_interval = 10s;
-// A server that has started is asked within this time.
-constexpr duration first_inquiry_interval = 1s;
 constexpr duration inquiry_limit = 5s;
 // Observations of the server share this connection. If they wait too long, the lead ends.
 constexpr duration shared_link_limit = 1s;
@@ -88,27 +86,38 @@ server_inquiry::server_inquiry(const node_services& services)
     : cluster_(services.cluster),
       events_(services.events),
       host_(services.host),
-      server_(services.server),
-      timer_(host_.loop) {
+      server_(services.server) {
     if (server_ != nullptr)
         events_.health.add_source([this] { return judge_observation(server_->last(), cluster_); });
 }
 
-task<void> server_inquiry::run() {
-    boot_time due{};
-    while (!host_.stopped()) {
-        const bool is_due = platform::boot_now() >= due;
-        const bool is_new = postmaster() != 0 && postmaster() != last_.postmaster;
-        if (host_.config.http && (is_due || is_new)) co_await inquire();
-        if (is_due) {
-            co_await check_health();
-            if (host_.config.http) co_await learn_timelines();
-            due = platform::boot_now() + inquiry_interval - first_inquiry_interval;
-        }
-        if (host_.stopped()) co_return;
-        co_await host_.beat.next(timer_,
-                                 host_.config.http ? first_inquiry_interval : inquiry_interval);
-    }
+void server_inquiry::add_jobs(scheduler& jobs) {
+    const auto has_started = [this] {
+        return host_.config.http && postmaster() != 0 && postmaster() != last_.postmaster;
+    };
+    jobs.add({.name = "HTTP facts",
+              .runs_in = situation::any,
+              .interval = every(inquiry_interval),
+              .trigger = has_started,
+              .never_late = true,
+              .run = [this] { return inquire_for_http(); }});
+    jobs.add({.name = "disks",
+              .runs_in = situation::any,
+              .interval = every(inquiry_interval),
+              .never_late = true,
+              .run = [this] { return check_disks(); }});
+    health_job_ = jobs.add(
+        {.name = "server health",
+         .runs_in = all_but(situation::switchover | situation::server_task | situation::upgrade),
+         .interval = every(inquiry_interval),
+         .never_late = true,
+         .run = [this] { return check_server(); }});
+}
+
+task<void> server_inquiry::inquire_for_http() {
+    if (!host_.config.http) co_return;
+    co_await inquire();
+    co_await learn_timelines();
 }
 
 pid_t server_inquiry::postmaster() const {
@@ -151,11 +160,10 @@ task<void> server_inquiry::inquire() {
 
 task<void> server_inquiry::check_health() {
     if (server_) co_await check_disks();
-    // The statements of a freeze or a promotion use the same session, and clients wait for them.
-    const cluster_state* s = cluster_.state();
-    if (!server_ || (s != nullptr && s->switchover) || !server_->doing().empty() ||
-        host_.upgrading())
-        co_return;
+    if (health_job_.may_run()) co_await check_server();
+}
+
+task<void> server_inquiry::check_server() {
     co_await check_configuration();
     co_await server_->survey_archiving();
     co_await check_replay();

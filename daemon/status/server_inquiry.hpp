@@ -16,13 +16,14 @@
 #include "server/database_sizes.hpp"
 #include "services/services.hpp"
 #include "status/patroni_answers.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
 class server_inquiry {
 public:
     explicit server_inquiry(const node_services& services);
-    task<void> run();
+    void add_jobs(scheduler& jobs);
     // Reports full disks, a failing archive_command, blocked replay, errors in the server's
     // configuration files and commits that bypass synchronous replication to the health monitor.
     task<void> check_health();
@@ -48,7 +49,9 @@ public:
 
 private:
     [[nodiscard]] pid_t postmaster() const;  // 0: none answers
+    task<void> inquire_for_http();
     task<void> inquire();
+    task<void> check_server();
     task<void> learn_timelines();
     task<void> check_disks();
     task<void> check_replay();
@@ -58,7 +61,7 @@ private:
     event_service& events_;
     host_service& host_;
     server_service* server_;
-    asio::steady_timer timer_;
+    scheduler::handle health_job_;
     std::optional<async::disk_worker> disk_worker_;  // of its own, since a tablespace may hang
     findings last_;
     std::string read_only_at_;

@@ -86,9 +86,7 @@ status_exchange::status_exchange(const node_services& services, status_sources s
       events_(services.events),
       host_(services.host),
       server_(services.server),
-      sources_(std::move(sources)),
-      round_timer_(host_.loop),
-      change_timer_(host_.loop) {}
+      sources_(std::move(sources)) {}
 
 void status_exchange::add_commands(command_table& table) {
     table.add<api::own_status_request>([this] { return api::status_message{encode(own())}; });
@@ -317,16 +315,19 @@ void status_exchange::store(const node_status& status, boot_time now) {
     if (cluster_.state() != nullptr) sources_.board.track_planned_work(*cluster_.state(), now);
 }
 
-task<void> status_exchange::run(std::function<void()> after_round) {
-    while (!host_.stopped()) {
-        if (cluster_.state() != nullptr) send_round();
-        after_round();
-        co_await host_.beat.next(round_timer_,
-                                 rounds_.pause(cluster_.interval(), host_.shares_process()));
-    }
+void status_exchange::add_jobs(scheduler& jobs) {
+    jobs.add({.name = "status round",
+              .runs_in = situation::any,
+              .interval = [this] { return status_rounds::pause(cluster_.interval(), host_.shares_process()); },
+              .run = at_once([this] { send_round(); })});
+    change_job_ = jobs.add({.name = "status change",
+                            .runs_in = situation::any,
+                            .runs_at_start = false,
+                            .run = at_once([this] { if (change_waits_) publish_change(true); })});
 }
 
 void status_exchange::send_round() {
+    if (cluster_.state() == nullptr) return;
     const boot_time now = platform::boot_now();
     if (server_ != nullptr) track_delay(now);
     const node_status status = own();
@@ -353,14 +354,9 @@ void status_exchange::publish_change(bool urgent) {
         sources_.board.track_planned_work(*cluster_.state(), platform::boot_now());
     if (urgent) {
         change_waits_ = false;
-        change_timer_.cancel();
         return publish();
     }
-    if (std::exchange(change_waits_, true)) return;
-    change_timer_.expires_after(election_first);
-    change_timer_.async_wait([this](const boost::system::error_code& cancelled) {
-        if (!cancelled) publish_change(true);
-    });
+    if (!std::exchange(change_waits_, true)) change_job_.wake(election_first);
 }
 
 void status_exchange::announce_shutdown(bool stopping) {

@@ -14,6 +14,7 @@
 #include "services/services.hpp"
 #include "status/status_board.hpp"
 #include "status/status_rounds.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -35,9 +36,7 @@ class status_exchange {
 public:
     status_exchange(const node_services& services, status_sources sources);
     void add_commands(command_table& table);
-    // Sends the status at the end of each interval to those who are due (status_rounds.hpp), and
-    // then calls `after_round`.
-    task<void> run(std::function<void()> after_round);
+    void add_jobs(scheduler& jobs);
 
     [[nodiscard]] node_status own() const;
     // To every member, and to this node's own board.
@@ -72,8 +71,7 @@ private:
     server_service* server_;
     status_sources sources_;
     status_rounds rounds_;
-    asio::steady_timer round_timer_;
-    asio::steady_timer change_timer_;
+    scheduler::handle change_job_;
     // This standby has received nothing after `at`, although the primary has had more `since` then.
     struct reception_stall {
         lsn at;

@@ -56,6 +56,20 @@ task<std::string> begin_if_due(const node_services& ctx, planned_switchover plan
     co_return fmt::format("{} was refused: {}", what, refusal_text(reply));
 }
 
+task<void> carry_out_plan(node_services ctx) {
+    // The creator of a cluster leads before anything is agreed on.
+    if (!ctx.cluster.leads() || !ctx.cluster.view().writable || ctx.cluster.state() == nullptr ||
+        !ctx.cluster.state()->planned)
+        co_return;
+    const planned_switchover plan = *ctx.cluster.state()->planned;
+    std::string why = co_await begin_if_due(ctx, plan);
+    if (why.empty()) co_return;
+    // Reported only when it is certain that no node will begin it.
+    const forget_planned order{plan.id};
+    const auto gone = co_await ctx.cluster.request(order, commit_limit);
+    if (gone) ctx.events.record({severity::error, "switchover_dropped", std::move(why), {}});
+}
+
 }  // namespace
 
 task<result<api::switchover_response>> schedule_switchover(const node_services& ctx, node_id to,
@@ -94,23 +108,12 @@ task<result<api::switchover_response>> schedule_switchover(const node_services& 
     co_return response;
 }
 
-task<void> watch_planned_switchovers(node_services ctx) {
-    asio::steady_timer timer(ctx.host.loop);
-    while (!ctx.host.stopped()) {
-        co_await ctx.host.beat.next(timer, planned_interval);
-        // The creator of a cluster leads before anything is agreed on.
-        if (ctx.host.stopped() || ctx.host.leaving() || !ctx.cluster.leads() ||
-            !ctx.cluster.view().writable || ctx.cluster.state() == nullptr ||
-            !ctx.cluster.state()->planned)
-            continue;
-        const planned_switchover plan = *ctx.cluster.state()->planned;
-        std::string why = co_await begin_if_due(ctx, plan);
-        if (why.empty()) continue;
-        // Reported only when it is certain that no node will begin it.
-        const forget_planned order{plan.id};
-        const auto gone = co_await ctx.cluster.request(order, commit_limit);
-        if (gone) ctx.events.record({severity::error, "switchover_dropped", std::move(why), {}});
-    }
+void add_planned_switchover_job(scheduler& jobs, const node_services& ctx) {
+    jobs.add({.name = "scheduled switchover",
+              .runs_in = all_but(situation::shutdown),
+              .interval = every(planned_interval),
+              .runs_at_start = false,
+              .run = std::bind_front(carry_out_plan, ctx)});
 }
 
 }  // namespace repld

@@ -5,6 +5,7 @@
 
 #include "api/switchover.hpp"
 #include "services/services.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -34,6 +35,6 @@ task<result<api::switchover_response>> schedule_switchover(const node_services& 
                                                            api::switchover_response response);
 
 // Runs on a data node until the daemon stops.
-task<void> watch_planned_switchovers(node_services ctx);
+void add_planned_switchover_job(scheduler& jobs, const node_services& ctx);
 
 }  // namespace repld

@@ -87,24 +87,32 @@ task<void> major_upgrade::find_unfinished() {
     if (!loaded) load_failure_ = loaded.error();
 }
 
-task<void> major_upgrade::wait_for_journal() {
-    if (lock_)
-        node_.events.record(
-            {severity::error,
-             "upgrade_failed",
-             fmt::format("not starting PostgreSQL because an upgrade may have been in progress; "
-                         "could not read \"{}\": {}",
-                         journal_reader(node_.host).path().string(), to_string(*load_failure_)),
-             {}});
-    while (!node_.host.stopped()) {
-        const auto loaded = co_await load_journal();
-        if (loaded) co_return node_.events.log.info("the upgrade journal is readable again");
-        co_await async::delay(journal_retry_interval);
-    }
+void major_upgrade::add_jobs(scheduler& jobs) {
+    jobs.add({.name = "upgrade recovery",
+              .runs_in = situation::any,
+              .interval = [this] { return load_failure_ ? journal_retry_interval : job::never; },
+              .prepare = at_once([this] { report_unreadable_journal(); }),
+              .run = [this] { return recover(); }});
+}
+
+void major_upgrade::report_unreadable_journal() {
+    if (!load_failure_ || !lock_) return;
+    node_.events.record(
+        {severity::error,
+         "upgrade_failed",
+         fmt::format("not starting PostgreSQL because an upgrade may have been in progress; "
+                     "could not read \"{}\": {}",
+                     journal_reader(node_.host).path().string(), to_string(*load_failure_)),
+         {}});
 }
 
 task<void> major_upgrade::recover() {
-    if (load_failure_) co_await wait_for_journal();
+    if (load_failure_) {
+        const auto loaded = co_await load_journal();
+        if (!loaded) co_return;
+        load_failure_.reset();
+        node_.events.log.info("the upgrade journal is readable again");
+    }
     if (!running_) co_return;
     lock_->progress = "recovering an interrupted upgrade";
     // If only the statistics are missing, the core starts the server as usual.

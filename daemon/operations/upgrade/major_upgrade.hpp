@@ -6,6 +6,7 @@
 #include <string>
 
 #include "operations/upgrade/upgrade_operation.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -14,9 +15,9 @@ public:
     explicit major_upgrade(const upgrade_context& context) : node_(context) {}
 
     // Call this before the core starts. If there is a journal, or it cannot be read, nothing else
-    // touches the server until recover() is done.
+    // touches the server until its job has recovered the upgrade.
     task<void> find_unfinished();
-    task<void> recover();
+    void add_jobs(scheduler& jobs);
 
     // `journal`: with `to`, `programs` and `named_programs`. Errors: refused (another operation is
     // in the way), those of upgrade_operation::run().
@@ -30,7 +31,8 @@ public:
 
 private:
     task<result<void>> load_journal();
-    task<void> wait_for_journal();
+    void report_unreadable_journal();
+    task<void> recover();
     void conclude();
 
     const upgrade_context& node_;

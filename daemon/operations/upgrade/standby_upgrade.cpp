@@ -31,9 +31,7 @@ bool standby_upgrade::may_be_due() const {
     const cluster_service& cluster = node_.cluster;
     const cluster_state* s = cluster.state();
     return s != nullptr && s->upgraded && up_to_date_with_ != s->data_identifier() && !s->paused &&
-           cluster.is_member() && !cluster.leads() && cluster.leader() != 0 &&
-           cluster.view().writable && !node_.host.joining() && !node_.operations.owns_server() &&
-           !node_.host.leaving();
+           !cluster.leads() && cluster.leader() != 0 && cluster.view().writable;
 }
 
 task<bool> standby_upgrade::has_old_data() {
@@ -66,20 +64,23 @@ bool standby_upgrade::is_my_turn() const {
     return true;
 }
 
-task<void> standby_upgrade::run() {
-    while (!node_.host.stopped()) {
-        co_await node_.host.beat.next(timer_, standby_interval);
-        if (node_.host.stopped()) co_return;
-        if (!may_be_due() || platform::boot_now() < not_before_) continue;
-        const bool old = co_await has_old_data();
-        if (!old) {
-            due_since_ = {};
-            node_.events.health.clear(getting_upgraded_data());
-            continue;
-        }
-        if (due_since_ == boot_time{}) due_since_ = platform::boot_now();
-        if (is_my_turn()) co_await clone();
+void standby_upgrade::add_jobs(scheduler& jobs) {
+    jobs.add({.name = "standby upgrade",
+              .runs_in = situation::switchover | situation::server_task,
+              .interval = [this] { return std::max(standby_interval, std::exchange(backoff_, {})); },
+              .runs_at_start = false,
+              .run = [this] { return check(); }});
+}
+
+task<void> standby_upgrade::check() {
+    if (!may_be_due()) co_return;
+    const bool old = co_await has_old_data();
+    if (!old) {
+        due_since_ = {};
+        co_return node_.events.health.clear(getting_upgraded_data());
     }
+    if (due_since_ == boot_time{}) due_since_ = platform::boot_now();
+    if (is_my_turn()) co_await clone();
 }
 
 task<void> standby_upgrade::clone() {
@@ -102,8 +103,7 @@ task<void> standby_upgrade::clone() {
         node_.events.health.clear(getting_upgraded_data());
         co_return;
     }
-    not_before_ =
-        platform::boot_now() +
+    backoff_ =
         std::min<duration>(clone_retry_most, clone_retry_least * (1U << std::min(failures_, 7U)));
     ++failures_;
     const error failure = reply ? error{errc::io, "no reason was given"} : reply.error();

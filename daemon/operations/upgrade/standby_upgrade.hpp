@@ -6,26 +6,26 @@
 #include <cstdint>
 
 #include "operations/upgrade/upgrade_context.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
 class standby_upgrade {
 public:
-    explicit standby_upgrade(const upgrade_context& node) : node_(node), timer_(node.host.loop) {}
-    task<void> run();
-    void stop() { timer_.cancel(); }
+    explicit standby_upgrade(const upgrade_context& node) : node_(node) {}
+    void add_jobs(scheduler& jobs);
 
 private:
     [[nodiscard]] bool may_be_due() const;
     task<bool> has_old_data();
     [[nodiscard]] bool is_my_turn() const;
+    task<void> check();
     task<void> clone();
 
     const upgrade_context& node_;
-    asio::steady_timer timer_;
     std::uint64_t up_to_date_with_ = 0;  // the cluster's system identifier, once the data has it
     boot_time due_since_{};
-    boot_time not_before_{};
+    duration backoff_{};  // after a failure in the last run
     unsigned failures_ = 0;
 };
 
