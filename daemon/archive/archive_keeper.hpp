@@ -1,27 +1,22 @@
 // Keeps the archive whole across failovers. On the primary: every timeline number up to its own has
 // a history file in the archive, and no file that the archive refuses holds up the others. On a
-// former primary: archives the rest of its WAL before that is lost (docs/decisions/0011).
+// standby it gives leftover_wal its turn (docs/decisions/0011).
 #pragma once
 
 #include <algorithm>
 #include <cstdint>
 #include <filesystem>
 #include <optional>
-#include <set>
 #include <string>
-#include <vector>
 
-#include "archive/archive_marks.hpp"
 #include "archive/archive_record.hpp"
-#include "archive/archive_round.hpp"
 #include "archive/archived_copy.hpp"
 #include "archive/foreign_timeline.hpp"
+#include "archive/leftover_wal.hpp"
 #include "async/asio.hpp"
-#include "core/action.hpp"
 #include "core/cluster_state.hpp"
 #include "core/time.hpp"
 #include "core/types.hpp"
-#include "postgres/archive/archive_order.hpp"
 #include "postgres/server/server.hpp"
 #include "services/services.hpp"
 #include "services/scheduler.hpp"
@@ -40,7 +35,7 @@ public:
     [[nodiscard]] timeline_id known() const { return known_; }
     // On the primary: a restore would follow this timeline of another server; 0: none.
     [[nodiscard]] timeline_id foreign() const {
-        return serves_writes() ? foreign_.above(local_.last().timeline) : 0;
+        return archiver_.serves_writes() ? foreign_.above(local_.last().timeline) : 0;
     }
     [[nodiscard]] archive_observation observation() const;
     void suspect_foreign(timeline_id timeline) { foreign_.suspect(timeline); }
@@ -53,28 +48,9 @@ public:
     // then. The result names those files; empty: there are none.
     task<std::string> finish(duration limit);
 
-    // The server's settings and statistics of archiving.
-    struct archiver_facts {
-        std::string mode{};
-        std::string command{};
-        std::string failed_on{};
-        bool works = false;
-        std::string archived{};
-        std::uint64_t failures = 0;
-        std::string counted_since{};
-        bool cleans_up = false;  // archive_cleanup_command is set
-        std::uint64_t slot_bytes_max = UINT64_MAX;
-    };
-    [[nodiscard]] const archiver_facts& facts() const { return facts_; }
-    task<bool> ask();
-    // The archiver may be failing although no file waits for it, because all are withdrawn.
-    [[nodiscard]] bool suspects_outage() const { return order_.suspects_outage(facts_.failed_on); }
     // restore_command has fetched a file of the present archive_command.
-    [[nodiscard]] bool is_readable() const { return fetchable_with_ == facts_.command; }
-    task<std::string> restore_command();
-    task<bool> mark(std::string name, postgres::archive_state wanted);
-    // The server is the cluster's writable primary, and nobody is about to stop it.
-    [[nodiscard]] bool serves_writes() const;
+    [[nodiscard]] bool is_readable() const { return fetchable_with_ == archiver_.facts().command; }
+    [[nodiscard]] local_archiver& archiver() { return archiver_; }
     [[nodiscard]] archive_store& store() { return store_; }
 
 private:
@@ -86,16 +62,8 @@ private:
         turn& operator=(const turn&) = delete;
         archive_keeper& keeper;
     };
-    static constexpr duration look_limit = std::chrono::seconds(5);
-    // The pauses while the archiver works on a file that it was offered: longer and longer.
+    // The first pause while the archiver works on a file that it was offered.
     static constexpr duration shortest_wait = std::chrono::milliseconds(20);
-    static constexpr duration soon = std::chrono::milliseconds(500);
-    static constexpr duration seldom = std::chrono::seconds(5);
-    static constexpr duration down_pause = std::chrono::seconds(10);
-
-    // Nothing is being done to the server.
-    [[nodiscard]] bool is_idle() const;
-    [[nodiscard]] timeline_maker origin_of(timeline_id timeline) const;
 
     task<void> recall();
     task<void> serve();
@@ -104,37 +72,19 @@ private:
     duration patience_for(const postgres::archive_step& step);
     void forget_other_data();
     task<void> carry_out(postgres::archive_step step, timeline_id living);
-    task<duration> archive_leftovers(boot_time deadline, duration renewal);
-    task<void> withhold_discarded(std::vector<std::string>& waiting, bool last_chance);
-    task<void> leave_out_foreign(std::vector<std::string>& waiting);
-    task<archive_answer> archive_one(std::string name);
-    task<void> settle_refused(std::vector<std::string> refused, boot_time deadline);
-    task<void> settle_last(std::vector<std::string> refused, bool undecided, boot_time deadline);
-    task<bool> settle(std::string name, archived_copy there);
-    task<archived_copy> compare(std::string name);
-    task<bool> skip_if_filled(std::string name);
     task<std::optional<bool>> inquire(std::string name);
-    task<bool> give_marks_back();
     task<void> settle_same(std::string name, bool tell);
-    task<result<bool>> keep_if_half(std::string name, archived_copy there);
-    [[nodiscard]] bool is_over(boot_time deadline) const;
-    void say(severity level, const char* name, std::string text) const;
 
     cluster_service& cluster_;
     server_service& local_;
-    event_service& events_;
     host_service& host_;
     postgres::local_server& server_;
-    archive_attempts attempts_;
-    archive_marks marks_;
+    local_archiver archiver_;
     archive_store store_;
-    archive_trials trials_{};
-    archiver_facts facts_{};
-    std::uint64_t segment_size_ = 0;  // like facts_, kept while the server is stopped
-    postgres::archive_order order_{};
     timeline_id reign_ = 0;  // the timeline that the order is for
     timeline_id known_ = 0;
     std::uint64_t known_of_ = 0;  // its data
+    leftover_wal leftovers_;
     copy_inquiry inquiry_{};
     foreign_timeline foreign_{};
     std::optional<std::string>
@@ -144,10 +94,9 @@ private:
     std::string unfetched_{};  // the newest archived file at the last attempt
     duration patience_ = shortest_wait;
     std::string offered_{};
-    std::set<std::string> withheld_{};  // by the last archive_leftovers()
     bool led_ = false;                  // before the present pause
     bool busy_ = false;
-    duration pause_ = soon;
+    duration pause_ = archive_pause::soon;
 };
 
 }  // namespace repld

@@ -99,7 +99,7 @@ archive_observation archive_monitor::observation() const {
     archive_observation seen = keeper_.observation();
     if (keeps_ledger() && keeper_.is_readable() && !newest_segment_.empty())
         seen.newest = newest_segment_;
-    if (keeper_.serves_writes() && audited_.timeline == node_.server->last().timeline)
+    if (keeper_.archiver().serves_writes() && audited_.timeline == node_.server->last().timeline)
         seen.tainted = audited_.tainted;
     return seen;
 }
@@ -107,7 +107,7 @@ archive_observation archive_monitor::observation() const {
 std::optional<api::archive_status> archive_monitor::status() const {
     if (node_.server->last().archive_mode == "off") return std::nullopt;
     const api::segment_range own = store_.now().own;
-    const auto& facts = keeper_.facts();
+    const auto& facts = keeper_.archiver().facts();
     const bool can_archive = facts.mode != "on" || !facts.command.empty();
     api::archive_status told{own, own.begin < own.end && can_archive && !progress_.is_stalled()};
     if (keeps_ledger()) told.ledger = store_.now().ledger;
@@ -117,7 +117,7 @@ std::optional<api::archive_status> archive_monitor::status() const {
 
 // Empty: the archive is meant for backups.
 std::string archive_monitor::why_no_backup() const {
-    const auto& facts = keeper_.facts();
+    const auto& facts = keeper_.archiver().facts();
     if (facts.cleans_up) return "archive_cleanup_command removes WAL from it";
     const bool discards = !facts.command.empty() && postgres::is_placeholder(facts.command);
     return discards ? "archive_command stores nothing" : "";
@@ -170,7 +170,7 @@ std::optional<archive_verdict> archive_monitor::verdict() const {
 // A slot that retains more is dropped or invalidated.
 std::uint64_t archive_monitor::slot_limit() const {
     return std::min(node_.cluster.state()->settings.slot_retention_bytes,
-                    keeper_.facts().slot_bytes_max);
+                    keeper_.archiver().facts().slot_bytes_max);
 }
 
 lsn archive_monitor::keep_wal_from() const {
@@ -247,7 +247,7 @@ task<void> archive_monitor::take_over() {
         async::job(postgres::timeline_history, server.settings().data_directory, timeline),
         look_limit);
     const bool has_none = !history && history.error().code == errc::refused;
-    if ((!history && !has_none) || !keeper_.serves_writes() || keeps_ledger()) co_return;
+    if ((!history && !has_none) || !keeper_.archiver().serves_writes() || keeps_ledger()) co_return;
     const recovery_path path(history.value_or(std::vector<postgres::timeline_switch>()), timeline,
                              size);
     archive_record& record = store_.now();
@@ -278,7 +278,7 @@ void archive_monitor::note_waiting(const std::vector<std::string>& files,
     ledger.waiting = own;
     // pg_stat_archiver names only the last file, which may be a history file or an older segment.
     // A backup label is named after a segment.
-    const std::string last = std::filesystem::path(keeper_.facts().archived).stem().stem();
+    const std::string last = std::filesystem::path(keeper_.archiver().facts().archived).stem().stem();
     for (const std::string& name : {archived, last})
         if (postgres::parse_segment_name(name, size) &&
             postgres::timeline_of_file(name) == own.timeline)
@@ -291,7 +291,7 @@ void archive_monitor::note_waiting(const std::vector<std::string>& files,
 void archive_monitor::note_doubt(api::segment_range before, postgres::segment_number current) {
     api::archive_ledger& ledger = store_.now().ledger;
     const api::segment_range doubted =
-        doubt_.see(before, ledger.waiting, current, keeper_.facts().failures,
+        doubt_.see(before, ledger.waiting, current, keeper_.archiver().facts().failures,
                    !facts_.stuck_on.empty(), platform::boot_now());
     const bool can_verify = !node_.server->last().restore_command.empty() || keeper_.is_readable();
     if (can_verify && why_no_backup().empty()) add_segments(ledger.unverified, doubted);
@@ -313,7 +313,7 @@ task<void> archive_monitor::note_audit() {
     for (const auto& [name, checksum] : audited_.wrong) suspects[name] = checksum;
     // It may have been removed without a replacement. The keeper queues it again.
     if (history_was_wrong && !suspects.contains(history))
-        co_await keeper_.mark(history, postgres::archive_state::open);
+        co_await keeper_.archiver().mark(history, postgres::archive_state::open);
 }
 
 task<archiving_facts> archive_monitor::survey() {
@@ -326,7 +326,7 @@ task<archiving_facts> archive_monitor::survey() {
     if (loaded_ && size != 0 && (seen.archive_mode == "on" || seen.archive_mode == "always")) {
         const api::segment_range before = store_.now().ledger.waiting;
         if (!keeps_ledger()) co_await store_.advance_own();
-        if (!keeps_ledger() && keeper_.serves_writes()) co_await take_over();
+        if (!keeps_ledger() && keeper_.archiver().serves_writes()) co_await take_over();
         const auto current = postgres::segment_of(seen.timeline, seen.wal_end, size);
         std::string last_complete;
         if (!seen.in_recovery && current.number > store_.now().own.begin)
@@ -335,20 +335,20 @@ task<archiving_facts> archive_monitor::survey() {
         const auto backlog = co_await server.read_disk(
             async::job(read_backlog, server.settings().data_directory, last_complete), look_limit);
         if (backlog && archives && (!backlog->waiting.empty() || !last_complete.empty()))
-            co_await keeper_.ask();
+            co_await keeper_.archiver().ask();
         if (!backlog || node_.server->last().wal_segment_size != size) co_return facts_;
         const std::vector<std::string>& files = backlog->waiting;
         note_waiting(files, backlog->archived, current);
         progress_.see(!files.empty(),
-                      fmt::format("{} {}", store_.now().own.begin, keeper_.facts().archived),
+                      fmt::format("{} {}", store_.now().own.begin, keeper_.archiver().facts().archived),
                       platform::boot_now());
         facts_ = {files.size()};
-        const bool waits = std::ranges::count(files, keeper_.facts().failed_on) > 0;
+        const bool waits = std::ranges::count(files, keeper_.archiver().facts().failed_on) > 0;
         if (waits) failed_at_ = platform::boot_now();
         const bool tries_no_other =
             files.empty() || platform::boot_now() < failed_at_ + next_file_within;
-        if (archives && (waits || (tries_no_other && keeper_.suspects_outage())))
-            facts_.stuck_on = keeper_.facts().failed_on;
+        if (archives && (waits || (tries_no_other && keeper_.archiver().suspects_outage())))
+            facts_.stuck_on = keeper_.archiver().facts().failed_on;
         else if (archives && progress_.is_stalled())
             facts_.stuck_on = files.front();
         if (keeps_ledger() && current.timeline == gaps_->timeline())
@@ -370,7 +370,7 @@ task<void> archive_monitor::report_health() {
     if (facts_.stuck_on.empty()) co_return node_.events.health.clear(wal_archiving);
     error failure{errc::postgres,
                   fmt::format("archive_command is failing{} on {}",
-                              facts_.stuck_on == keeper_.facts().failed_on ? "" : " or hanging",
+                              facts_.stuck_on == keeper_.archiver().facts().failed_on ? "" : " or hanging",
                               facts_.stuck_on)};
     postgres::local_server& server = node_.server->instance();
     const auto logged = co_await server.log_reading().run(
@@ -380,7 +380,7 @@ task<void> archive_monitor::report_health() {
 }
 
 task<void> archive_monitor::check_gaps() {
-    if (!keeps_ledger() || !keeper_.serves_writes()) co_return;
+    if (!keeps_ledger() || !keeper_.archiver().serves_writes()) co_return;
     const std::shared_ptr<gap_check> check = gaps_;
     co_await check->run();
     co_await save();
@@ -388,12 +388,12 @@ task<void> archive_monitor::check_gaps() {
 
 task<audit_subject> archive_monitor::describe_subject() {
     audit_subject now;
-    now.restore_command = co_await keeper_.restore_command();
-    now.failed_on = keeper_.facts().failed_on;
+    now.restore_command = co_await keeper_.archiver().restore_command();
+    now.failed_on = keeper_.archiver().facts().failed_on;
     const cluster_state* const state = node_.cluster.state();
     if (state == nullptr) co_return now;
     now.acknowledged = state->settings.gap_acknowledged;
-    now.serves_writes = keeper_.serves_writes();
+    now.serves_writes = keeper_.archiver().serves_writes();
     now.is_protected = is_protected_everywhere(*state, node_.peers);
     if (!now.serves_writes || !is_primary()) co_return now;
     now.timeline = node_.server->last().timeline;

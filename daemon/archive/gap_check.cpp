@@ -62,7 +62,7 @@ gap_check::gap_check(const node_services& node, archive_keeper& keeper, recovery
       active_at_(begun_) {}
 
 bool gap_check::is_current() const {
-    return !node_.host.stopped() && keeper_.serves_writes() &&
+    return !node_.host.stopped() && keeper_.archiver().serves_writes() &&
            node_.server->last().timeline == timeline() && ledger().waiting.timeline == timeline();
 }
 
@@ -222,12 +222,12 @@ void gap_check::rely_on_reports() {
 
 task<void> gap_check::run() {
     if (!has_work()) co_return ledger().broken.reset();
-    command_ = co_await keeper_.restore_command();
+    command_ = co_await keeper_.archiver().restore_command();
     earlier_.begin = co_await keeper_.store().first_unarchived(earlier_);
     const std::string next =
         postgres::segment_name({earlier_.timeline, earlier_.begin}, path_.segment_size());
     const bool waits = co_await is_queued(next);
-    earlier_.end = earlier_.begin + (waits && keeper_.facts().failed_on != next ? 1 : 0);
+    earlier_.end = earlier_.begin + (waits && keeper_.archiver().facts().failed_on != next ? 1 : 0);
     api::segment_set reported;
     for (const api::segment_range& leg : path_.legs())
         if (const auto writer = status_of_writer(leg.timeline);
@@ -391,7 +391,7 @@ task<void> gap_check::check_suspect(std::string name, std::uint32_t wrong) {
         path_.add_to(ledger().unverified, segment->number, segment->number + 1);
     } else if (!segment && queued_.insert(name).second) {
         // The keeper queues history files that have no status file.
-        co_await keeper_.mark(name, archive_state::open);
+        co_await keeper_.archiver().mark(name, archive_state::open);
         active_at_ = platform::boot_now();
         pause_ = {};
     } else if (segment || platform::boot_now() >= active_at_ + visible_within) {
@@ -436,13 +436,13 @@ task<gap_check::outcome> gap_check::check_one(postgres::wal_segment segment) {
                : writer && writer->advancing && segment.number >= writer->own.begin)
         co_return outcome::pending;
     const bool queued = co_await is_queued(name);
-    if (queued && keeper_.facts().failed_on != name) co_return outcome::pending;
+    if (queued && keeper_.archiver().facts().failed_on != name) co_return outcome::pending;
     const examined_copy copy = co_await fetch(name);
     if (found_.unanswered) co_return outcome::pending;
     if (!copy.absent) {
         // The former primary was quicker, and the archive rejects a second copy.
         if (queued && copy.is == archived_copy::same && has_segment(ledger().filled, segment))
-            co_await keeper_.mark(name, archive_state::done);
+            co_await keeper_.archiver().mark(name, archive_state::done);
         co_return co_await judge_present(name, copy);
     }
     const bool was_removed = ledger().suspects.erase(name) != 0;
@@ -477,7 +477,7 @@ task<gap_check::outcome> gap_check::fill(postgres::wal_segment segment) {
     const auto saved = co_await keeper_.store().save();
     if (!saved || !is_current()) co_return outcome::pending;
     node_.peers.publish_status();
-    bool waits = co_await keeper_.mark(name, archive_state::ready);
+    bool waits = co_await keeper_.archiver().mark(name, archive_state::ready);
     if (!waits) co_return outcome::pending;
     if (queued_.empty())
         node_.events.record(
