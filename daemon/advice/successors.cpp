@@ -15,8 +15,12 @@ std::vector<node_id> successors(const cluster_snapshot& now, handover kind) {
         if (kind == handover::planned && (status->upstream != now.state.leader ||
                                           status->replay_paused || status->shutting_down))
             continue;
-        const bool lags = has_obstacle(*status, api::obstacle_cause::lag);
-        able.push_back({.id = id, .fit = lags ? fitness::unfit : status->fit()});
+        contender& one = able.emplace_back(contender_of(id, status->ready));
+        if (has_obstacle(*status, api::obstacle_cause::lag)) one.fit = fitness::unfit;
+        // The former primary of a switchover has to follow; after a failover the other standbys do.
+        for (const auto& [other, its] : now.reachable)
+            if ((other == now.state.leader) == (kind == handover::planned))
+                one.refuses += its->cannot_follow.contains(id) ? 1 : 0;
     }
     std::vector<node_id> ids;
     for (const contender& each : ranked(now.state, std::move(able))) ids.push_back(each.id);

@@ -9,6 +9,7 @@
 #include "postgres/client/conninfo.hpp"
 #include "services/gather.hpp"
 #include "services/limits.hpp"
+#include "advice/successors.hpp"
 
 namespace repld {
 
@@ -182,24 +183,16 @@ task<void> client_network_watch::switch_over(interface_address lost) {
     // An address that every host has belongs to a network within each host.
     for (member_addresses& other : others)
         std::erase_if(other.listening, [&](const auto& a) { return a.address == lost.address; });
-    const auto priority = [this](const member_addresses& of) {
-        const member* found = cluster_.state()->find(of.id);
-        return found != nullptr ? found->effective_priority() : 0;
-    };
-    const auto rank = [&](const member_addresses& of) {
-        const node_status* status = peers_.status(of.id);
-        return std::pair(status != nullptr && status->is_unfit(), -priority(of));
-    };
-    std::ranges::stable_sort(others, {}, rank);
-    for (const member_addresses& other : others) {
+    for (const node_id id : successors(snapshot_of(cluster_, peers_), handover::planned)) {
         const cluster_state& state = *cluster_.state();
         if (host_.stopped() || host_.leaving() || !cluster_.leads() || state.paused ||
             state.switchover || state.settings.failover != failover_mode::automatic)
             co_return;
-        if (priority(other) == 0 || other.any_link_down ||
-            !reaches_subnet(other.listening, lost.address))
+        const auto other = std::ranges::find(others, id, &member_addresses::id);
+        if (other == others.end() || other->any_link_down || state.find(id) == nullptr ||
+            !reaches_subnet(other->listening, lost.address))
             continue;
-        const std::string name = state.find(other.id)->name;
+        const std::string name = state.find(id)->name;
         events_.log.warning(fmt::format("switching over to \"{}\" because clients cannot reach {}",
                                         name, lost.address));
         const api::switchover_request request{

@@ -165,9 +165,8 @@ std::vector<contender> forecaster::winners(const node_reports& reports) const {
         if (!report.position || !report.why_not_candidate.empty() ||
             remedy_for(id, reports).what != remedy::step::wait)
             continue;
-        contender one{id, *report.position, replay_time_of(input_.nodes.at(id).replay_ms)};
-        one.slot_readiness = input_.nodes.at(id).slot_readiness;
-        one.fit = input_.nodes.at(id).fit;
+        contender one = contender_of(id, input_.nodes.at(id));
+        one.position = *report.position;
         for (const auto& [other, unused] : reports)
             if (input_.nodes.at(other).cannot_follow.contains(id)) ++one.refuses;
         all.push_back(one);

@@ -5,8 +5,16 @@
 #include <tuple>
 
 #include "core/server.hpp"
+#include "core/readiness.hpp"
 
 namespace repld {
+
+contender contender_of(node_id id, const readiness& ready) {
+    return {.id = id,
+            .replay_time = replay_time_of(ready.replay_ms),
+            .slot_readiness = ready.slot_readiness,
+            .fit = ready.fit};
+}
 
 bool is_much_sooner(const cluster_settings& settings, duration replay_time, duration other) {
     return replay_time + settings.lease_duration < other;

@@ -11,6 +11,8 @@
 
 namespace repld {
 
+struct readiness;
+
 struct contender {
     node_id id = 0;
     wal_position position{};      // the WAL that it would have as the primary
@@ -19,6 +21,9 @@ struct contender {
     unsigned slot_readiness = 0;  // as in server_observation
     fitness fit = fitness::unknown;
 };
+
+// From a node's readiness. The caller adds `position` and `refuses`, which depend on the others.
+[[nodiscard]] contender contender_of(node_id id, const readiness& ready);
 
 // Whether a server that needs `replay_time` would be writable more than a lease before one that
 // needs `other`. Smaller differences are within the error of the estimates.

@@ -65,6 +65,22 @@ TEST_CASE_METHOD(advice_fixture, "a change of a parameter skips a node that is d
           R"("replctl cluster parameter wal_level logical --skip-unavailable")");
 }
 
+TEST_CASE_METHOD(advice_fixture, "successors: ranked by all that the core considers") {
+    using ids = std::vector<node_id>;
+    REQUIRE(able(handover::planned) == ids{2, 3});
+    SECTION("replay time") {
+        statuses[2].ready.replay_ms = 60000;
+    }
+    SECTION("slot readiness") {
+        statuses[3].ready.slot_readiness = statuses[2].ready.slot_readiness + 1;
+    }
+    SECTION("refused replication") {
+        statuses[1].cannot_follow = statuses[3].cannot_follow = {2};
+    }
+    CHECK(able(handover::planned) == ids{3, 2});
+    CHECK(able(handover::failover) == ids{3, 2});
+}
+
 TEST_CASE_METHOD(advice_fixture, "successors: a failover accepts more than a planned handover") {
     SECTION("paused replay") {
         statuses[3].replay_paused = true;
