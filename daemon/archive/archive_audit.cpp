@@ -353,8 +353,8 @@ void add_audit_job(scheduler& jobs, const node_services& node,
                    std::function<task<audit_subject>()> subject, audit_verdict& verdict) {
     auto audit = std::make_shared<archive_audit>(*node.server, node.host.config.paths.state);
     jobs.add({.name = "archive audit",
-              .runs_in = all_but(situation::server_task | situation::upgrade),
-              .interval = every(audit_interval),
+              .runs_in = situation::non_member,
+.interval = every(audit_interval),
               .runs_at_start = false,
               .run = std::bind_front(run_audit, node, std::move(audit), std::move(subject), &verdict)});
 }

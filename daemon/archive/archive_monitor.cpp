@@ -64,12 +64,11 @@ archive_monitor::archive_monitor(const node_services& node, archive_keeper& keep
 
 void archive_monitor::add_jobs(scheduler& jobs) {
     jobs.add({.name = "archive ledger",
-              .runs_in = all_but(situation::server_task | situation::upgrade),
-              .interval = every(archiver_interval),
+              .runs_in = situation::non_member,
+.interval = every(archiver_interval),
               .prepare = [this] { return load(); },
               .run = [this] { return update_ledger(); }});
     jobs.add({.name = "archive gaps",
-              .runs_in = all_but(situation::switchover),
               .interval = every(archiver_interval),
               .runs_at_start = false,
               .run = [this] { return check_gaps(); }});

@@ -147,7 +147,6 @@ void replaced_binary_watch::add_jobs(scheduler& jobs) {
         return refusal_.empty() ? binary_check_interval : refused_restart_delay;
     };
     restart_job_ = jobs.add({.name = "replaced binary restart",
-                             .runs_in = situation::join,
                              .interval = interval,
                              .runs_at_start = false,
                              .run = [this] { return restart(); }});

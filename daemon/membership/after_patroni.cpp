@@ -169,8 +169,8 @@ task<result<void>> check_no_other_manager(const node_services& ctx) {
 void add_patroni_slots_job(scheduler& jobs, const import_context& ctx) {
     const auto found = std::make_shared<bool>();
     jobs.add({.name = "Patroni slots",
-              .runs_in = situation::any,
-              .interval = [found] { return patroni_watch_interval / (*found ? 10 : 1); },
+              .runs_in = situation::non_member,
+.interval = [found] { return patroni_watch_interval / (*found ? 10 : 1); },
               .run = std::bind_front(report_patroni_slots, ctx, found)});
 }
 

@@ -39,7 +39,6 @@ std::filesystem::path fitness_watch::file() const {
 
 void fitness_watch::add_jobs(scheduler& jobs) {
     job_ = jobs.add({.name = "fitness",
-              .runs_in = situation::join | situation::shutdown,
               .interval = every(stamp_interval),
               .runs_at_start = false,
               .prepare = [this] { return load(); },

@@ -99,7 +99,6 @@ void client_network_watch::add_commands(command_table& table) {
 
 void client_network_watch::add_jobs(scheduler& jobs) {
     jobs.add({.name = "client network",
-              .runs_in = all_but(situation::non_member),
               .interval = every(link_interval),
               .runs_at_start = false,
               .run = [this] { return check(); }});
@@ -115,7 +114,7 @@ task<std::vector<member_addresses>> client_network_watch::ask_other_members() {
 
 task<void> client_network_watch::read_setting() {
     const pid_t running = server_->last().postmaster;
-    const bool answers = !server_->last().by_files && !server_->busy();
+    const bool answers = !server_->last().by_files;
     if (running == postmaster_ || running == 0 || !answers) co_return;
     const auto setting =
         co_await server_->instance().query_value("SHOW listen_addresses", look_limit);

@@ -24,8 +24,8 @@ task<void> drop_overrides(server_service& server, health_monitor& health) {
 
 void add_limit_overrides_job(scheduler& jobs, server_service& server, health_monitor& health) {
     jobs.add({.name = "limit overrides",
-              .runs_in = all_but(situation::server_task),
-              .interval = every(override_interval),
+              .runs_in = situation::non_member,
+.interval = every(override_interval),
               .runs_at_start = false,
               .run = [&server, &health] { return drop_overrides(server, health); }});
 }

@@ -44,7 +44,6 @@ follow_trials::follow_trials(const node_services& services)
 
 void follow_trials::add_jobs(scheduler& jobs) {
     jobs.add({.name = "follow trials",
-              .runs_in = all_but(situation::non_member | situation::join | situation::switchover),
               .interval = every(trial_check_interval),
               .runs_at_start = false,
               .run = [this] { return try_those_due(); }});

@@ -97,34 +97,38 @@ void slot_keeper::add_commands(command_table& table) {
     promotion_.add_commands(table);
 }
 
+task<void> slot_keeper::follow_role() {
+    // A start needs to know the copies, also while there is no primary.
+    if (cluster_.is_member()) co_await store_.load();
+    if (!cluster_.leads()) publisher_.reset();
+    acknowledger_.warn();
+}
+
 // A standby keeps its copies up to date when the primary's reports arrive, not here.
 task<void> slot_keeper::run_failover() {
     const auto is_serving = [this] {
-        return cluster_.is_member() && cluster_.leads() &&
+        return failover_job_.may_run() && cluster_.is_member() && cluster_.leads() &&
                server_->last().core.state == server_state::primary &&
-               !server_->last().in_recovery && !server_->last().by_files && !host_.leaving() &&
-               !host_.upgrading() && !cluster_.state()->switchover;
+               !server_->last().in_recovery && !server_->last().by_files;
     };
-    // A start needs to know the copies, also while there is no primary.
-    if (cluster_.is_member()) co_await store_.load();
+    co_await follow_role();
     if (is_serving()) co_await promotion_.finish_promotion();
-    if (is_serving())
-        co_await publisher_.publish();
-    else if (!cluster_.leads())
-        publisher_.reset();
+    if (is_serving()) co_await publisher_.publish();
     acknowledger_.warn();
     if (is_serving()) co_await promotion_.leave_fork_segment();
-    if (cluster_.is_member() && !host_.joining() && !host_.upgrading())
+    if (!failover_job_.may_run() || cluster_.state() == nullptr) co_return;
+    if (cluster_.is_member())
         co_await limits_.enforce();
-    if (cluster_.state() != nullptr && !cluster_.is_member() && !host_.joining())
+    else
         co_await follower_.drop_copies();
 }
 
 void slot_keeper::add_jobs(scheduler& jobs) {
     failover_job_ = jobs.add({.name = "slot failover",
-                              .runs_in = situation::any,
-                              .interval = every(failover_interval),
-                              .run = [this] { return run_failover(); }});
+                              .runs_in = situation::non_member | situation::server_task,
+.interval = every(failover_interval),
+                              .run = [this] { return run_failover(); },
+.otherwise = [this] { return follow_role(); }});
     add_stranded_receivers_job(jobs, {cluster_, peers_, events_, host_, server_});
     const auto interval = [this] {
         const bool waits = failed_ || (cluster_.state() != nullptr && !is_up());

@@ -63,6 +63,7 @@ private:
     [[nodiscard]] std::vector<std::string> coming() const;
     [[nodiscard]] bool is_up() const;
     task<void> keep_up();
+    task<void> follow_role();
     task<void> run_failover();
     [[nodiscard]] std::map<std::string, lsn> received_positions(const cluster_state& s) const;
     void report_overrun_delays(const cluster_state& s);

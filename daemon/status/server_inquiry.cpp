@@ -96,8 +96,8 @@ void server_inquiry::add_jobs(scheduler& jobs) {
         return host_.config.http && postmaster() != 0 && postmaster() != last_.postmaster;
     };
     jobs.add({.name = "HTTP facts",
-              .runs_in = situation::any,
-              .interval = every(inquiry_interval),
+              .runs_in = situation::non_member,
+.interval = every(inquiry_interval),
               .trigger = has_started,
               .never_late = true,
               .run = [this] { return inquire_for_http(); }});
@@ -108,8 +108,8 @@ void server_inquiry::add_jobs(scheduler& jobs) {
               .run = [this] { return check_disks(); }});
     health_job_ = jobs.add(
         {.name = "server health",
-         .runs_in = all_but(situation::switchover | situation::server_task | situation::upgrade),
-         .interval = every(inquiry_interval),
+         .runs_in = situation::non_member,
+.interval = every(inquiry_interval),
          .never_late = true,
          .run = [this] { return check_server(); }});
 }

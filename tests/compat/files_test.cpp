@@ -291,7 +291,7 @@ TEST_CASE("compat: an unfit node stays unfit, for the same reason") {
     INFO(name);
     upgraded_node daemon(name, "fitness.json");
     fitness_watch watch(daemon.loading);
-    daemon.run(watch.run());
+    daemon.run(watch.load());
     CHECK(watch.verdict() == fitness::unfit);
     const auto record = api::decode<fitness_record>(daemon.recorded);
     REQUIRE(record);
@@ -307,7 +307,7 @@ TEST_CASE("compat: events that were not delivered are taken over") {
     upgraded_node daemon(name, "events.json");
     const status_board board;
     metadata_keeper keeper(daemon.loading, board);
-    daemon.run(keeper.run());
+    daemon.run(keeper.load_saved_events());
     const auto& pending = daemon.events.history.pending();
     CHECK(std::ranges::count(pending, "server_start", &schema::event_row::event) > 0);
     json taken = json::array();

@@ -20,6 +20,7 @@ repld_unit(daemon
   host_facts_test.cpp
   http_answers_test.cpp
   join_history_test.cpp
+  jobs_test.cpp
   journal_test.cpp
   leader_absence_test.cpp
   join_tokens_test.cpp
@@ -46,6 +47,7 @@ repld_unit(daemon
   restore_steps_test.cpp
   restore_test.cpp
   restore_timeline_test.cpp
+  scheduler_test.cpp
   secrets_test.cpp
   server_disks_test.cpp
   server_owner_test.cpp

@@ -1,0 +1,114 @@
+// Which jobs of a node run in which situation, as the daemon wires them.
+#include <map>
+
+#include "../process/temporary_directory.hpp"
+#include "catch.hpp"
+#include "config/loader.hpp"
+#include "postgres/client/conninfo_check.hpp"
+#include "runtime/daemon_loop.hpp"
+#include "runtime/node_parts.hpp"
+
+using namespace repld;
+
+namespace {
+
+using job_table = std::map<std::string, std::string>;
+
+// The jobs of a node that is never started. A row has a letter for each situation in which the job
+// runs: non-member, join, upgrade, switchover, server task, shutdown ("d").
+job_table jobs_of(const std::string& yaml) {
+    const testing::temporary_directory root;
+    auto parsed = config::parse(yaml + "peer: {advertise: '127.0.0.1:7432'}\n", postgres::check_conninfo);
+    REQUIRE(parsed.problems.empty());
+    parsed.value.paths.state = parsed.value.paths.run = root.path();
+    auto store = storage::register_store::open(root.path());
+    REQUIRE(store);
+    auto durable = load_durable(*store, parsed.value);
+    REQUIRE(durable);
+    daemon_loop loop;
+    auto saves = storage::async_store::start(std::move(*store), loop.get_executor());
+    REQUIRE(saves);
+    logging::logger log{logging::options{logging::level::error, logging::format::text}};
+    const daemon_ending ending;
+    const node_parts node(loop,
+                          {std::move(parsed.value), std::move(*durable), std::move(*saves), nullptr,
+                           host_secrets(root.path() / "key", root.path()), nullptr, "machine", "1.0", {}},
+                          log, node_hooks(ending));
+    job_table table;
+    for (const job* each : node.jobs.jobs()) {
+        std::string& row = table[each->name];
+        for (const auto& [letter, one] :
+             {std::pair{'n', situation::non_member}, std::pair{'j', situation::join},
+              std::pair{'u', situation::upgrade}, std::pair{'s', situation::switchover},
+              std::pair{'t', situation::server_task}, std::pair{'d', situation::shutdown}})
+            row += each->may_run_in(one) ? letter : '-';
+    }
+    loop.end_coroutines();
+    return table;
+}
+
+const job_table jobs_of_every_node{
+    {"HTTP listener", "njustd"}, {"host files", "njustd"},   {"listeners", "njustd"},
+    {"status change", "njustd"}, {"status round", "njustd"}, {"upstream login", "njustd"}};
+
+}  // namespace
+
+TEST_CASE("jobs: a witness runs only those of every node") {
+    CHECK(jobs_of("node: {id: 9, name: w, role: witness}\n") == jobs_of_every_node);
+}
+
+TEST_CASE("jobs: the situations in which those of a data node run") {
+    job_table expected{
+        // They inspect a server at rest.
+        {"archive gaps", "------"},
+        {"client network", "------"},
+        {"fitness", "------"},
+        {"follow trials", "------"},
+        {"replaced binary restart", "------"},
+        {"HTTP facts", "n-----"},
+        {"Patroni slots", "n-----"},
+        {"archive audit", "n-----"},
+        {"archive ledger", "n-----"},
+        {"limit overrides", "n-----"},
+        {"server health", "n-----"},
+        {"stranded receivers", "n-----"},
+        // A task of the core may be waiting for them.
+        {"slot failover", "n---t-"},
+        {"slot upkeep", "n-u-t-"},
+        {"standby upgrade", "----t-"},
+        // They ask the core for changes.
+        {"leftover pause", "njust-"},
+        {"scheduled switchover", "njust-"},
+        // They matter most while something is going on.
+        {"archive history and leftovers", "njustd"},
+        {"disks", "njustd"},
+        {"failover summary", "njustd"},
+        {"link refusals", "njustd"},
+        {"lost rows expiry", "njustd"},
+        {"metadata", "njustd"},
+        {"other servers", "njustd"},
+        {"outage timing", "njustd"},
+        {"pooler probe 1", "njustd"},
+        {"pooler routing", "njustd"},
+        {"reconnect", "njustd"},
+        {"replaced binary check", "njustd"},
+        {"upstream probe", "njustd"},
+        // They finish the work of the previous daemon.
+        {"paused primary restart", "njustd"},
+        {"pooler release", "njustd"},
+        {"restart recovery", "njustd"},
+        {"restore recovery", "njustd"},
+        {"trial upgrade cleanup", "njustd"},
+        {"upgrade recovery", "njustd"},
+    };
+    expected.insert(jobs_of_every_node.begin(), jobs_of_every_node.end());
+    const job_table declared = jobs_of(
+        "node: {id: 1, name: n1}\n"
+        "postgres: {data_directory: /nonexistent, conninfo: host=127.0.0.1 user=repld}\n"
+        "poolers: [{console: host=127.0.0.1 port=6432 user=pgbouncer dbname=pgbouncer}]\n");
+    for (const auto& [name, row] : declared) {
+        INFO(name);
+        CHECK(expected[name] == row);
+    }
+    CHECK(expected.size() == declared.size());
+}
