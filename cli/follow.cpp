@@ -7,6 +7,8 @@
 #include <csignal>
 #include <ctime>
 
+#include "platform/time_text.hpp"
+
 namespace repld::cli {
 namespace {
 
@@ -63,13 +65,7 @@ std::optional<response> follower::ask(const request& question) {
 }
 
 std::string moment_text(duration since_1970) {
-    const std::time_t seconds =
-        std::chrono::duration_cast<std::chrono::seconds>(since_1970).count();
-    std::tm parts{};
-    gmtime_r(&seconds, &parts);
-    char text[32];
-    std::strftime(text, sizeof text, "%Y-%m-%d %H:%M:%SZ", &parts);
-    return text;
+    return platform::utc_text(since_1970, "%F %TZ");
 }
 
 }  // namespace repld::cli

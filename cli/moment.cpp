@@ -6,6 +6,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "core/units.hpp"
+#include "platform/time_text.hpp"
 
 namespace repld::cli {
 namespace {
@@ -85,9 +86,7 @@ std::string local_moment_text(duration since_1970) {
     const std::time_t seconds = since_1970 / std::chrono::seconds(1);
     std::tm parts{};
     ::localtime_r(&seconds, &parts);
-    std::array<char, 64> text{};
-    std::strftime(text.data(), text.size(), "%Y-%m-%d %H:%M:%S %Z", &parts);
-    return text.data();
+    return platform::time_text(parts, "%F %T %Z");
 }
 
 }  // namespace repld::cli

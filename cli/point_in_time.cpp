@@ -13,6 +13,8 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "core/strings.hpp"
+
 namespace repld::cli {
 namespace {
 
@@ -46,13 +48,6 @@ std::int64_t take_fraction(std::string_view& rest) {
     return std::stoll(digits);
 }
 
-std::vector<std::string> words_of(const std::string& text) {
-    std::vector<std::string> words;
-    std::istringstream in(text);
-    for (std::string word; in >> word;) words.push_back(word);
-    return words;
-}
-
 bool same_word(const std::string& word, const char* other) {
     return ::strcasecmp(word.c_str(), other) == 0;
 }
@@ -69,7 +64,7 @@ bool read_clock(const char* text, bool year_last, read_time& found) {
         const bool offset =
             rest.size() > 1 && (rest[0] == '+' || rest[0] == '-') && is_digit(rest[1]);
         if (!rest.empty() && rest[0] != ' ' && !offset && rest != "Z" && rest != "z") continue;
-        std::vector<std::string> words = words_of(std::string(rest));
+        std::vector<std::string> words = split_words(rest);
         if (year_last) {
             if (words.empty() || words.back().size() != 4) return false;
             const char* const after = ::strptime(words.back().c_str(), "%Y", &parts);
@@ -94,7 +89,7 @@ std::optional<read_time> read_moment(const std::string& text) {
         if (end == nullptr) continue;
         const bool year_last = form.find("%Y") == std::string_view::npos;
         if (read_clock(end, year_last, found)) return found;
-        const auto rest = words_of(end);
+        const auto rest = split_words(end);
         if (form != "%Y-%m-%d" || rest.size() > 1) continue;
         if (rest.empty()) return found;
         // A day and a zone. "2026-03-01-1405" is more likely a name or a time than an offset.
@@ -104,7 +99,7 @@ std::optional<read_time> read_moment(const std::string& text) {
         return found;
     }
     read_time found;
-    const std::string first = words_of(text).front();
+    const std::string first = split_words(text).front();
     if (same_word(first, "today")) found.days_ago = 0;
     if (same_word(first, "yesterday")) found.days_ago = 1;
     if (read_clock(text.c_str() + (found.days_ago ? first.size() : 0), false, found)) return found;
@@ -126,7 +121,7 @@ std::int64_t unit_seconds(std::string unit) {
 // Seconds: "2 hours ago", "1h 30min ago".
 std::optional<std::int64_t> read_age(const std::string& text) {
     constexpr std::size_t digits_max = 6;
-    const std::vector<std::string> words = words_of(text);
+    const std::vector<std::string> words = split_words(text);
     if (words.size() < 2 || !same_word(words.back(), "ago")) return std::nullopt;
     std::int64_t seconds = 0;
     for (std::size_t i = 0; i + 1 < words.size(); ++i) {
@@ -147,7 +142,7 @@ bool resembles_time(const std::string& text) {
     const bool date = text.find_first_not_of("0123456789-/.") == std::string::npos &&
                       text.find_first_not_of("0123456789") != std::string::npos;
     if (is_digit(text.front()) && (date || text.find(':') != std::string::npos)) return true;
-    const std::vector<std::string> words = words_of(text);
+    const std::vector<std::string> words = split_words(text);
     if (words.size() > 1 && same_word(words.back(), "ago")) return true;
     bool named = false;
     for (const std::string& word : words) {
@@ -304,10 +299,7 @@ result<point_in_time> to_point(std::string_view text, read_time found, duration 
 }  // namespace
 
 result<point_in_time> parse_point_in_time(std::string_view given, duration now) {
-    std::string text(given);
-    constexpr const char* blanks = " \t\n\v\f\r";
-    text.erase(text.find_last_not_of(blanks) + 1);
-    text.erase(0, std::min(text.find_first_not_of(blanks), text.size()));
+    const std::string text(trimmed(given));
     point_in_time point;
     if (text.empty() || text == name_prefix) return no_time(given, "The value is empty.");
     if (text.starts_with(name_prefix)) {

@@ -27,9 +27,7 @@ std::string kind_of(const command& c, const option& o) {
 }
 
 std::string joined(const std::vector<std::string>& words) {
-    std::string text;
-    for (const auto& word : words) text += (text.empty() ? "" : " ") + word;
-    return text;
+    return fmt::to_string(fmt::join(words, " "));
 }
 
 struct tables {

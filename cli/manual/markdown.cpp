@@ -4,6 +4,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "core/strings.hpp"
 #include "manual/pages.hpp"
 #include "topics.hpp"
 
@@ -21,9 +22,8 @@ std::string escaped(const std::string& text) {
 }
 
 std::string anchor(std::string title) {
-    for (char& c : title)
-        c = c == ' ' ? '-' : static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
-    return title;
+    std::ranges::replace(title, ' ', '-');
+    return to_lower(title);
 }
 
 std::string option_list(const command& c) {

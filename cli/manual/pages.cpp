@@ -10,6 +10,7 @@
 
 #include "config/host_config.hpp"
 #include "core/settings.hpp"
+#include "core/strings.hpp"
 
 namespace repld::manual {
 namespace {
@@ -61,10 +62,7 @@ std::string escaped(std::string_view text) {
 
 page::page(const std::string& name, int section, const std::string& date,
            const std::string& source) {
-    std::string upper;
-    for (const char c : name)
-        upper += static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
-    text_ = ".TH \"" + escaped(upper) + "\" " + std::to_string(section) + " \"" + date + "\" \"" +
+    text_ = ".TH \"" + escaped(to_upper(name)) + "\" " + std::to_string(section) + " \"" + date + "\" \"" +
             source + "\" \"repld\"\n";
 }
 
@@ -134,23 +132,6 @@ void add_command(page& p, const command& c) {
     p.literal(c.example);
 }
 
-std::vector<std::string> lines_of(const std::string& text) {
-    std::vector<std::string> lines;
-    std::size_t at = 0;
-    while (at < text.size()) {
-        const std::size_t end = std::min(text.find('\n', at), text.size());
-        lines.push_back(text.substr(at, end - at));
-        at = end + 1;
-    }
-    return lines;
-}
-
-std::string trimmed(std::string_view text) {
-    const auto first = text.find_first_not_of(' ');
-    if (first == std::string_view::npos) return {};
-    return std::string(text.substr(first, text.find_last_not_of(' ') - first + 1));
-}
-
 // "Usage: /somewhere/repld [OPTIONS]" without the place from which the build called it.
 std::string usage_of(const std::string& line, const std::string& name) {
     const auto at = line.find(name + " ");
@@ -166,7 +147,7 @@ struct described {
 
 // The forms of both programs: two blanks, the option, two blanks or a new line, its text.
 void take_option(const std::string& line, described& to) {
-    const std::string text = trimmed(line);
+    const std::string text(trimmed(line));
     const bool continues = line.find_first_not_of(' ') > 4;
     if (continues) {
         if (to.options.empty()) return;
@@ -182,13 +163,13 @@ void take_option(const std::string& line, described& to) {
 described read_help(const std::string& name, const std::string& help) {
     described out;
     bool example = false;
-    for (const auto& line : lines_of(help)) {
+    for (const auto& line : split_lines(help)) {
         if (line.starts_with("Usage:"))
             out.usage = usage_of(line, name);
         else if (line.starts_with("Example:"))
             example = true;
         else if (example)
-            out.example += (out.example.empty() ? "" : "\n") + trimmed(line);
+            out.example.append(out.example.empty() ? "" : "\n").append(trimmed(line));
         else if (out.usage.empty() && !line.empty())
             out.summary += (out.summary.empty() ? "" : " ") + line;
         else if (line.starts_with("  "))
@@ -251,7 +232,7 @@ std::vector<key_text> read_keys(const std::string& file) {
     std::vector<key_text> keys;
     std::vector<std::pair<std::size_t, std::string>> above;  // the sections around the line
     std::string words;
-    for (const std::string& source : lines_of(file)) {
+    for (const std::string& source : split_lines(file)) {
         const auto line = read_line(source);
         if (line.key.empty()) {
             words = line.text.empty() ? "" : words + (words.empty() ? "" : " ") + line.text;

@@ -12,6 +12,7 @@
 
 #include "client.hpp"
 #include "config/loader.hpp"
+#include "core/strings.hpp"
 #include "output/json_view.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "setup/servers.hpp"
@@ -66,8 +67,7 @@ result<std::string> select_name(const options& given) {
     utsname system{};
     ::uname(&system);
     std::string name = system.nodename;
-    name = name.substr(0, name.find('.'));
-    std::ranges::transform(name, name.begin(), [](unsigned char c) { return std::tolower(c); });
+    name = to_lower(name.substr(0, name.find('.')));
     if (name != "localhost") return name;
     return error{errc::refused, "the host name \"localhost\" cannot identify a node", "",
                  "Pass --name."};

@@ -10,6 +10,8 @@
 
 #include "config/loader.hpp"
 #include "config/version_forms.hpp"
+#include "core/strings.hpp"
+#include "core/utf8.hpp"
 #include "postgres/format/debian_cluster.hpp"
 #include "schema/hba_lines.hpp"
 
@@ -23,20 +25,10 @@ using word_list = std::vector<std::string>;
 // sudo rules cover the units of later major versions, so that `cluster upgrade` needs no edit.
 constexpr int last_sudo_version = 22;
 
-word_list split_words(std::string text, std::string_view separators = "") {
-    std::ranges::replace_if(
-        text, [&](char c) { return separators.find(c) != std::string_view::npos; }, ' ');
-    std::istringstream input(text);
-    word_list words;
-    for (std::string word; input >> word;) words.push_back(word);
-    return words;
-}
-
 // The words of each line, without comments.
 std::vector<word_list> split_rules(const std::string& text) {
     std::vector<word_list> rules;
-    std::istringstream input(text);
-    for (std::string line; std::getline(input, line);)
+    for (const std::string& line : split_lines(text))
         rules.push_back(split_words(line.substr(0, line.find('#'))));
     return rules;
 }
@@ -66,7 +58,7 @@ bool is_ip_literal(const std::string& text) {
 // Host names are given the benefit of the doubt; `doctor` tries the connection.
 bool listens_on(const std::string& listen_addresses, const std::string& address) {
     const bool v6 = address.find(':') != std::string::npos;
-    return std::ranges::any_of(split_words(listen_addresses, ",\""), [&](const std::string& entry) {
+    return std::ranges::any_of(split_words(listen_addresses, ",\" \t\r\n"), [&](const std::string& entry) {
         if (entry == "localhost" || entry == "::1" || entry.starts_with("127.")) return false;
         return entry == address || entry == (v6 ? "::" : "0.0.0.0") || !is_ip_literal(entry) ||
                !is_ip_literal(address);
@@ -74,7 +66,7 @@ bool listens_on(const std::string& listen_addresses, const std::string& address)
 }
 
 bool is_true(std::string value) {
-    std::ranges::transform(value, value.begin(), [](unsigned char c) { return std::tolower(c); });
+    value = to_lower(value);
     return value == "on" || value == "1" || value.starts_with('t') || value.starts_with('y');
 }
 
@@ -162,7 +154,7 @@ void plan_sudoers(plan& result, const server_facts& pg, const options& given) {
         const auto form = config::for_version(pg.which.unit, pg.which.version, later);
         if (form.is == config::version_form::meaning::known) units.push_back(form.text);
     }
-    const word_list present = split_words(pg.sudoers, ",");
+    const word_list present = split_words(pg.sudoers, ", \t\r\n");
     for (const std::string& unit : units)
         if (!contains_word(present, unit))
             edit.lines.push_back(
@@ -452,11 +444,8 @@ std::string edited_content(std::string content, const change& edit) {
     const char* const line_end = content.find("\r\n") != std::string::npos ? "\r\n" : "\n";
     std::string added;
     for (const std::string& line : edit.lines) added += line + line_end;
-    if (edit.action == change::kind::prepend) {
-        constexpr std::string_view byte_order_mark = "\xEF\xBB\xBF";
-        return content.insert(content.starts_with(byte_order_mark) ? byte_order_mark.size() : 0,
-                              added);
-    }
+    if (edit.action == change::kind::prepend)
+        return content.insert(content.size() - without_bom(content).size(), added);
     if (!content.empty() && !content.ends_with('\n')) content += line_end;
     return content + added;
 }

@@ -11,6 +11,7 @@
 #include <set>
 #include <sstream>
 
+#include "core/strings.hpp"
 #include "platform/files.hpp"
 #include "postgres/datadir/layout.hpp"
 #include "postgres/format/debian_cluster.hpp"
@@ -29,13 +30,6 @@ constexpr std::array programs{"postgres",      "pg_ctl",         "pg_rewind",
 constexpr std::array unit_directories{"etc/systemd/system", "run/systemd/system",
                                       "usr/local/lib/systemd/system", "usr/lib/systemd/system",
                                       "lib/systemd/system"};
-
-std::vector<std::string> words_of(const std::string& line) {
-    std::istringstream in(line);
-    std::vector<std::string> words;
-    for (std::string word; in >> word;) words.push_back(word);
-    return words;
-}
 
 bool executable(const fs::path& path) {
     std::error_code ec;
@@ -124,7 +118,7 @@ std::optional<server_unit> debian_unit(const host_question& q) {
 std::optional<server_unit> pgdg_unit(const host_question& q) {
     const auto version = platform::read_file(q.data_directory / "PG_VERSION", 64);
     if (!version) return std::nullopt;
-    const auto words = words_of(*version);
+    const auto words = split_words(*version);
     if (words.empty()) return std::nullopt;
     for (const std::string& name :
          {fmt::format("postgresql-{}.service", words.front()), std::string("postgresql.service")}) {
@@ -138,7 +132,7 @@ std::optional<server_unit> pgdg_unit(const host_question& q) {
 // "sudo systemctl start postgresql@15-main": the unit that the daemon itself would start.
 std::optional<server_unit> named_unit(const host_question& q) {
     for (const auto& [verb, command] : q.service) {
-        const auto words = words_of(command);
+        const auto words = split_words(command);
         const bool systemd = std::any_of(words.begin(), words.end(), [](const std::string& word) {
             return fs::path(word).filename() == "systemctl";
         });
@@ -226,7 +220,7 @@ task<std::vector<api::service_command_facts>> test_service_commands(host_questio
     std::vector<api::service_command_facts> all;
     for (const auto& [verb, command] : q.service) {
         api::service_command_facts one{verb, command, true};
-        const auto words = words_of(command);
+        const auto words = split_words(command);
         if (command.find_first_of("|&;<>()$`\\\"'*?{}") != std::string::npos || words.empty()) {
             one.finding = "shell command, not tested";
         } else if (fs::path(words.front()).filename() == "sudo") {

@@ -8,7 +8,7 @@
 #include <cstdlib>
 #include <span>
 
-#include "config/section_reader.hpp"
+#include "core/strings.hpp"
 #include "postgres/gate/gate_setting.hpp"
 #include "postgres/server/server_limits.hpp"
 
@@ -123,7 +123,7 @@ api::parameter_state parameter_of(const postgres::row_set& rows, std::size_t row
     // PostgreSQL completes a DateStyle, and replaces a number that means "automatic".
     const bool adjusted =
         p.name == "datestyle" || (!pending && rows.text(row, "context") == "postmaster");
-    if (p.type.empty() || hidden || adjusted || config::lower(p.value) == config::lower(loaded))
+    if (p.type.empty() || hidden || adjusted || to_lower(p.value) == to_lower(loaded))
         return p;
     p.running = loaded;
     p.needs_restart = pending;
@@ -153,12 +153,12 @@ std::string canonical_value(const std::string& name, const std::string& text, st
         std::vector<std::string> elements = split_list(text, identifiers);
         for (std::string& element : elements)
             if (element.find_first_of(", \"") != std::string::npos ||
-                (identifiers && element != config::lower(element)))
+                (identifiers && element != to_lower(element)))
                 element = postgres::quote_identifier(element);
         return fmt::to_string(fmt::join(elements, ", "));
     }
     if (type != "bool" && type != "enum") return text;
-    std::string word = config::lower(text);
+    std::string word = to_lower(text);
     const auto abbreviates = [&](std::string_view whole) {
         return type == "bool" && !word.empty() ? whole.starts_with(word) : whole == word;
     };
@@ -188,7 +188,7 @@ std::vector<std::string> split_list(std::string_view text, bool identifiers) {
         } else {
             elements.back() += std::exchange(blanks, {});
             elements.back() +=
-                identifiers && !quoted ? config::lower(std::string(1, c)).front() : c;
+                identifiers && !quoted ? to_lower(std::string(1, c)).front() : c;
             if (c == '"') ++i;
         }
     }

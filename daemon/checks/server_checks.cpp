@@ -7,6 +7,7 @@
 #include <set>
 #include <string_view>
 
+#include "core/strings.hpp"
 #include "core/upstream.hpp"
 #include "platform/parse_number.hpp"
 #include "postgres/rewind/rewind_slot.hpp"
@@ -76,8 +77,7 @@ std::vector<setting_finding> check_settings(const api::setting_values& values, s
         const bool matters =
             as == server_role::primary ? r.matters_to_primary : r.matters_to_standby;
         if (!matters || !values.contains(r.setting)) continue;
-        std::string value = values.at(r.setting);
-        for (char& c : value) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+        const std::string value = to_lower(values.at(r.setting));
         if (r.wrong(value)) found.push_back({r.setting, r.fatal, r.text, r.hint});
     }
     return found;

@@ -6,6 +6,7 @@
 #include <ctime>
 
 #include "lost/report_store.hpp"
+#include "platform/time_text.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/server_files.hpp"
 
@@ -19,13 +20,8 @@ constexpr std::size_t first_batch_rows = 64;
 constexpr std::size_t batch_rows_max = 1000;
 
 std::string commit_time_text(std::int64_t since_2000) {
-    constexpr std::int64_t per_second = 1'000'000;
-    constexpr std::time_t year_2000 = 946'684'800;
-    const std::time_t whole = year_2000 + since_2000 / per_second;
-    std::tm t{};
-    gmtime_r(&whole, &t);
-    return fmt::format("{}-{:02}-{:02}T{:02}:{:02}:{:02}.{:06}Z", t.tm_year + 1900, t.tm_mon + 1,
-                       t.tm_mday, t.tm_hour, t.tm_min, t.tm_sec, since_2000 % per_second);
+    constexpr std::chrono::seconds year_2000(946'684'800);
+    return platform::iso_time_text(year_2000 + std::chrono::microseconds(since_2000));
 }
 
 // TRUNCATE and every rewrite give a table a new file. Its first one is numbered after its OID.

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <csignal>
 
+#include "core/quoting.hpp"
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
 #include "postgres/client/connection.hpp"
@@ -132,7 +133,7 @@ std::string isolating_options(const server_paths& paths, timeline_id timeline, i
     if (major_version >= 17) settings.emplace_back("summarize_wal=off");
     if (major_version >= 17) settings.emplace_back("sync_replication_slots=off");
     std::string options;
-    for (const std::string& setting : settings) options += " -c " + postgres::shell_word(setting);
+    for (const std::string& setting : settings) options += " -c " + shell_word(setting);
     return options;
 }
 

@@ -9,7 +9,7 @@
 #include <map>
 
 #include "checks/parameter_values.hpp"
-#include "config/section_reader.hpp"
+#include "core/strings.hpp"
 #include "parameters/accepted.hpp"
 #include "parameters/hba_comparison.hpp"
 #include "parameters/parameter_policy.hpp"
@@ -216,9 +216,9 @@ private:
 
     [[nodiscard]] bool is_same(const std::string& name, const value_pair& v) const {
         const auto zone = [](const std::string& text) {
-            return config::lower(text.substr(text.starts_with("Etc/") ? 4 : 0));
+            return to_lower(text.substr(text.starts_with("Etc/") ? 4 : 0));
         };
-        if (name == "datestyle") return config::lower(v.primary) == config::lower(v.standby);
+        if (name == "datestyle") return to_lower(v.primary) == to_lower(v.standby);
         if (name.ends_with("timezone")) return zone(v.primary) == zone(v.standby);
         // A node may be called "1", which must not make numbers alike.
         const bool is_number = v.primary.find_first_not_of("0123456789") == std::string::npos;

@@ -6,6 +6,7 @@
 #include <cctype>
 #include <sstream>
 
+#include "core/strings.hpp"
 #include "parameters/parameter_policy.hpp"
 #include "postgres/format/debian_cluster.hpp"
 #include "postgres/format/settings_file.hpp"
@@ -17,21 +18,11 @@ namespace {
 
 using line_list = std::vector<std::string>;
 
-line_list lines_of(std::string_view text) {
-    line_list lines;
-    std::istringstream input{std::string(text)};
-    for (std::string line; std::getline(input, line);) lines.push_back(std::move(line));
-    return lines;
-}
-
 line_list rule_words(const std::string& line) {
-    line_list words;
     std::size_t end = 0;
     for (bool quoted = false; end < line.size() && (quoted || line[end] != '#'); ++end)
         quoted = quoted != (line[end] == '"');
-    std::istringstream input(line.substr(0, end));
-    for (std::string word; input >> word;) words.push_back(std::move(word));
-    return words;
+    return split_words(line.substr(0, end));
 }
 
 bool is_from_setup(const std::string& line) {
@@ -40,7 +31,7 @@ bool is_from_setup(const std::string& line) {
 
 // The names and values that setup has not added.
 auto operator_settings(std::string_view text) {
-    line_list lines = lines_of(text);
+    line_list lines = split_lines(text);
     std::erase_if(lines, is_from_setup);
     return postgres::parse_settings(fmt::to_string(fmt::join(lines, "\n")));
 }
@@ -60,7 +51,7 @@ std::string adapt_settings(const std::string& text, std::string_view own,
     std::string head;
     std::string tail;
     const auto copied = postgres::parse_settings(text);
-    for (const std::string& line : lines_of(own)) {
+    for (const std::string& line : split_lines(own)) {
         const auto set = postgres::parse_settings(line);
         if (set.empty()) continue;
         if (is_include(set.front().first)) {
@@ -70,7 +61,7 @@ std::string adapt_settings(const std::string& text, std::string_view own,
         }
     }
     if (!head.empty()) head = fmt::format("# This host's own settings, kept by repld.\n{}\n", head);
-    for (const std::string& line : lines_of(text)) {
+    for (const std::string& line : split_lines(text)) {
         const auto set = postgres::parse_settings(line);
         const bool stays = set.empty() || (!dropped.contains(set.front().first) &&
                                            fits_any_host(set.front().first, set.front().second));
@@ -83,7 +74,7 @@ std::string adapt_settings(const std::string& text, std::string_view own,
 
 std::vector<std::string> active_lines(std::string_view auth_file) {
     line_list active;
-    for (const std::string& line : lines_of(auth_file))
+    for (const std::string& line : split_lines(auth_file))
         if (const line_list words = rule_words(line); !words.empty())
             active.push_back(fmt::to_string(fmt::join(words, " ")));
     return active;
@@ -91,7 +82,7 @@ std::vector<std::string> active_lines(std::string_view auth_file) {
 
 bool has_packaged_rules(std::string_view pg_hba_conf) {
     std::string rules;
-    for (const std::string& line : lines_of(pg_hba_conf))
+    for (const std::string& line : split_lines(pg_hba_conf))
         if (const line_list words = rule_words(line); !words.empty() && !is_from_setup(line))
             rules += fmt::format("{};", fmt::join(words, " "));
     const auto packaged = [](const char* method) {
@@ -160,12 +151,12 @@ std::string relocate_paths(std::string text, const std::string& from, const std:
 
 file_texts copy_auth_files(const api::file_tree& source, const api::file_tree& own,
                            const std::filesystem::path& file, const std::string& remote_role) {
-    line_list lines = lines_of(relocate_paths(source.text, source.directory, own.directory));
+    line_list lines = split_lines(relocate_paths(source.text, source.directory, own.directory));
     std::map<line_list, std::size_t> ends;  // the index after each rule
     for (std::size_t i = 0; i < lines.size(); ++i) ends.emplace(rule_words(lines[i]), i + 1);
     line_list kept(lines.size() + 1);  // before each line
     std::size_t at = 0;
-    for (const std::string& line : lines_of(own.text)) {
+    for (const std::string& line : split_lines(own.text)) {
         line_list words = rule_words(line);
         if (words.empty()) continue;
         if (ends.contains(words)) {
@@ -186,7 +177,7 @@ file_texts copy_auth_files(const api::file_tree& source, const api::file_tree& o
 
 file_texts copy_settings_files(const api::config_files& source, const api::config_files& own,
                                const std::filesystem::path& file, std::set<std::string> dropped) {
-    for (const std::string& line : lines_of(own.settings.text))
+    for (const std::string& line : split_lines(own.settings.text))
         if (const std::string name = name_set_by(line); differs_by_node(name)) dropped.insert(name);
     for (const auto& [path, text] : own.settings.included)
         for (const auto& [name, value] : operator_settings(text))

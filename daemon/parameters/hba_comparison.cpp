@@ -10,7 +10,7 @@
 #include <string_view>
 #include <unordered_map>
 
-#include "config/section_reader.hpp"
+#include "core/strings.hpp"
 #include "parameters/accepted.hpp"
 #include "platform/parse_number.hpp"
 
@@ -29,7 +29,7 @@ std::string address_prefix(const std::string& address) {
     std::array<unsigned char, 16> bytes{};
     const bool v4 = ::inet_pton(AF_INET, host.c_str(), bytes.data()) == 1;
     if (!v4 && ::inet_pton(AF_INET6, host.c_str(), bytes.data()) != 1)
-        return fmt::format("4{}/", config::lower(address));  // 0.0.0.0/0 covers names too
+        return fmt::format("4{}/", to_lower(address));  // 0.0.0.0/0 covers names too
     std::string bits = v4 ? "4" : "6";
     for (std::size_t i = 0; i < (v4 ? 4U : bytes.size()); ++i)
         bits += fmt::format("{:08b}", bytes.at(i));

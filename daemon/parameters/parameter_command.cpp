@@ -7,7 +7,7 @@
 #include "checks/next_start.hpp"
 #include "checks/parameter_values.hpp"
 #include "commands/table.hpp"
-#include "config/section_reader.hpp"
+#include "core/strings.hpp"
 #include "parameters/diff.hpp"
 #include "parameters/parameter_step.hpp"
 #include "services/gather.hpp"
@@ -241,7 +241,7 @@ private:
 
 task<parameter_reply> run_parameter(const node_services& node, api::parameter_request request,
                                     const request_context& call) {
-    request.name = config::lower(std::move(request.name));
+    request.name = to_lower(request.name);
     if (const auto why = malformed_parameter(request.name, request.value))
         co_return error{errc::usage, *why};
     if (request.value && request.reset)

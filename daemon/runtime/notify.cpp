@@ -7,6 +7,7 @@
 #include <cstdlib>
 
 #include "core/time.hpp"
+#include "core/utf8.hpp"
 #include "platform/sd_notify.hpp"
 
 namespace repld {
@@ -28,10 +29,6 @@ std::string take_variable(const char* name) {
     std::string value = set != nullptr ? set : "";
     ::unsetenv(name);
     return value;
-}
-
-bool is_utf8_continuation(char byte) {
-    return (static_cast<unsigned char>(byte) & 0xc0U) == 0x80U;
 }
 
 }  // namespace
@@ -56,11 +53,8 @@ void notify_systemd(const std::string& state) {
 
 void notify_status(std::string text) {
     std::replace(text.begin(), text.end(), '\n', ' ');
-    if (text.size() > systemd_status_bytes_max) {
-        std::size_t end = systemd_status_bytes_max;
-        while (end > 0 && is_utf8_continuation(text[end])) --end;
-        text.replace(end, std::string::npos, "...");
-    }
+    if (text.size() > systemd_status_bytes_max)
+        text = utf8_head(text, systemd_status_bytes_max) + "...";
     notify_systemd("STATUS=" + text);
 }
 

@@ -8,6 +8,7 @@
 #include <string_view>
 #include <utility>
 
+#include "core/strings.hpp"
 #include "core/sync_set.hpp"
 #include "core/units.hpp"
 #include "services/reporting.hpp"
@@ -190,11 +191,6 @@ sync_part sync_part_of(const cluster_state& state, node_id standby) {
 }
 
 result<std::uint64_t> read_lag(std::string_view text) {
-    const auto trimmed = [](std::string_view part) {
-        while (!part.empty() && part.front() == ' ') part.remove_prefix(1);
-        while (!part.empty() && part.back() == ' ') part.remove_suffix(1);
-        return part;
-    };
     const auto refused = [&] {
         return error{errc::usage, fmt::format("invalid value for parameter \"lag\": \"{}\"", text)};
     };

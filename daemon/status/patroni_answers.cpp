@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "platform/time_text.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "schema/rows.hpp"
 #include "services/reporting.hpp"
@@ -27,9 +28,7 @@ json seconds_number(duration d) {
 }
 
 std::string second_text(duration since_1970) {
-    std::string text = schema::wall_clock_text(since_1970).substr(0, 19);
-    if (text.size() > 10) text[10] = ' ';
-    return text + "+00:00";
+    return platform::utc_text(since_1970, "%F %T+00:00");
 }
 
 std::string state_word(const patroni_facts& f) {

@@ -7,6 +7,7 @@
 #include "api/codec.hpp"
 #include "api/command.hpp"
 #include "core/hex.hpp"
+#include "core/utf8.hpp"
 
 namespace repld::api {
 
@@ -15,20 +16,6 @@ struct db_text {
     std::string bytes{};
     auto operator<=>(const db_text&) const = default;
 };
-
-// The length of the valid UTF-8 sequence at the start of `text`, or 0. `text` is not empty.
-[[nodiscard]] inline std::size_t utf8_length(std::string_view text) {
-    const auto first = static_cast<unsigned char>(text[0]);
-    if (first < 0x80) return 1;
-    const std::size_t length = first < 0xE0 ? 2 : first < 0xF0 ? 3 : 4;
-    if (first < 0xC2 || first > 0xF4 || text.size() < length) return 0;
-    for (std::size_t i = 1; i < length; ++i)
-        if ((static_cast<unsigned char>(text[i]) & 0xC0U) != 0x80) return 0;
-    const auto second = static_cast<unsigned char>(text[1]);
-    const bool overlong = (first == 0xE0 && second < 0xA0) || (first == 0xF0 && second < 0x90);
-    const bool no_character = (first == 0xED && second > 0x9F) || (first == 0xF4 && second > 0x8F);
-    return overlong || no_character ? 0 : length;
-}
 
 [[nodiscard]] inline std::optional<std::string> bytes_of_hex(std::string_view digits) {
     std::string bytes(digits.size() / 2, '\0');
@@ -41,15 +28,9 @@ struct db_text {
 template <>
 struct wire<db_text> {
     static json write(const db_text& value) {
-        for (std::string_view rest = value.bytes; !rest.empty();) {
-            const std::size_t length = utf8_length(rest);
-            if (length == 0) {
-                const auto* const data = reinterpret_cast<const std::uint8_t*>(value.bytes.data());
-                return {{"hex", to_hex({data, value.bytes.size()})}};
-            }
-            rest.remove_prefix(length);
-        }
-        return value.bytes;
+        if (is_utf8(value.bytes)) return value.bytes;
+        const auto* const data = reinterpret_cast<const std::uint8_t*>(value.bytes.data());
+        return {{"hex", to_hex({data, value.bytes.size()})}};
     }
     static db_text read(const json& from, strictness) {
         if (from.is_string()) return {from.get<std::string>()};

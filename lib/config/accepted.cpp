@@ -6,6 +6,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "config/section_reader.hpp"
+#include "core/strings.hpp"
 #include "core/units.hpp"
 
 namespace repld::config {
@@ -71,18 +72,18 @@ result<std::string> accept_location(const std::string& text) {
 }
 
 result<node_role> accept_role(const std::string& text) {
-    if (lower(text) == "data") return node_role::data;
-    if (lower(text) == "witness") return node_role::witness;
+    if (to_lower(text) == "data") return node_role::data;
+    if (to_lower(text) == "witness") return node_role::witness;
     return error{errc::configuration, "expected \"data\" or \"witness\""};
 }
 
 result<logging::level> accept_level(const std::string& text) {
-    if (const auto level = logging::parse_level(lower(text))) return *level;
+    if (const auto level = logging::parse_level(to_lower(text))) return *level;
     return error{errc::configuration, "expected \"debug\", \"info\", \"warning\" or \"error\""};
 }
 
 result<logging::format> accept_format(const std::string& text) {
-    if (const auto format = logging::parse_format(lower(text))) return *format;
+    if (const auto format = logging::parse_format(to_lower(text))) return *format;
     return error{errc::configuration, "expected \"text\" or \"json\""};
 }
 
@@ -130,22 +131,13 @@ result<fs::path> accept_path(const std::string& text) {
 }
 
 result<hook_scope> accept_scope(const std::string& text) {
-    if (lower(text) == "node") return hook_scope::node;
-    if (lower(text) == "cluster") return hook_scope::cluster;
+    if (to_lower(text) == "node") return hook_scope::node;
+    if (to_lower(text) == "cluster") return hook_scope::cluster;
     return error{errc::configuration, "expected \"node\" or \"cluster\""};
 }
 
 result<std::vector<std::string>> accept_events(const std::string& text) {
-    std::vector<std::string> names;
-    std::string name;
-    for (const char c : text + ",") {
-        if (c != ',' && c != ' ') {
-            name += c;
-        } else if (!name.empty()) {
-            names.push_back(std::move(name));
-            name.clear();
-        }
-    }
+    std::vector<std::string> names = split_words(text, ", ");
     const auto is_name = [](const std::string& word) {
         return word.find_first_not_of("abcdefghijklmnopqrstuvwxyz_") == std::string::npos;
     };
@@ -154,9 +146,9 @@ result<std::vector<std::string>> accept_events(const std::string& text) {
 }
 
 result<backup_tool> accept_tool(const std::string& text) {
-    if (lower(text) == "pgbackrest") return backup_tool::pgbackrest;
-    if (lower(text) == "barman") return backup_tool::barman;
-    if (lower(text) == "command") return backup_tool::command;
+    if (to_lower(text) == "pgbackrest") return backup_tool::pgbackrest;
+    if (to_lower(text) == "barman") return backup_tool::barman;
+    if (to_lower(text) == "command") return backup_tool::command;
     return error{errc::configuration, "expected \"pgbackrest\", \"barman\" or \"command\""};
 }
 

@@ -6,6 +6,8 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "core/strings.hpp"
+#include "core/utf8.hpp"
 #include "logging/redact.hpp"
 
 namespace repld::config {
@@ -17,7 +19,7 @@ constexpr std::size_t text_max = 4096;
 std::string found_kind(const yaml_node& node) {
     switch (node.type) {
         case yaml_node::kind::nothing: return "found nothing";
-        case yaml_node::kind::scalar: return fmt::format("found \"{}\"", node.text.substr(0, 100));
+        case yaml_node::kind::scalar: return fmt::format("found \"{}\"", utf8_head(node.text, 100));
         case yaml_node::kind::list: return "found a list";
         case yaml_node::kind::mapping: return "found a mapping";
     }
@@ -32,21 +34,15 @@ bool is_control(char c) {
 // blank.
 std::string printable(const std::string& key) {
     constexpr std::size_t shown_max = 100;
-    auto shown = logging::redact(key.substr(0, shown_max));
+    auto shown = logging::redact(utf8_head(key, shown_max));
     std::replace_if(shown.begin(), shown.end(), is_control, '?');
     return shown;
 }
 
 }  // namespace
 
-std::string lower(std::string text) {
-    for (char& c : text)
-        if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-    return text;
-}
-
 result<bool> accept_switch(const std::string& text) {
-    const std::string word = lower(text);
+    const std::string word = to_lower(text);
     if (word == "on" || word == "true" || word == "yes") return true;
     if (word == "off" || word == "false" || word == "no") return false;
     return error{errc::configuration, "expected \"on\" or \"off\""};

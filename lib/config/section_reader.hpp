@@ -16,7 +16,6 @@
 namespace repld::config {
 
 // Words with one meaning are known in any case: "Off", "INFO".
-[[nodiscard]] std::string lower(std::string text);
 [[nodiscard]] result<bool> accept_switch(const std::string& text);
 
 class section_reader {

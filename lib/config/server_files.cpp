@@ -11,6 +11,8 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "core/quoting.hpp"
+
 namespace repld::config {
 
 namespace fs = std::filesystem;
@@ -52,16 +54,6 @@ std::vector<fs::path> of_any_version(const fs::path& root) {
 error not_found(std::string detail) {
     return {errc::configuration, "could not find the PostgreSQL server programs", std::move(detail),
             "Set postgres.bin_directory to the directory that contains pg_ctl."};
-}
-
-// A value for a conninfo: quoted, with backslashes before characters that would end it.
-std::string quoted(const std::string& text) {
-    std::string value = "'";
-    for (const char c : text) {
-        if (c == '\'' || c == '\\') value += '\\';
-        value += c;
-    }
-    return value + "'";
 }
 
 result<fs::path> choose_bin_directory(const fs::path& data_directory,
@@ -108,7 +100,7 @@ result<std::string> find_local_conninfo(const fs::path& data_directory) {
                      fmt::format("\"{}\" does not list a socket directory.",
                                  (data_directory / "postmaster.pid").string()),
                      "Set postgres.local_conninfo if the server listens on TCP only."};
-    return "host=" + quoted(lines[socket_line]) + " port=" + lines[port_line] + " dbname=postgres";
+    return "host=" + conninfo_value(lines[socket_line]) + " port=" + lines[port_line] + " dbname=postgres";
 }
 
 }  // namespace repld::config

@@ -66,13 +66,16 @@ add_library(repld_core STATIC
   node/entry.cpp
   node.cpp
   paused_start.cpp
+  quoting.cpp
+  strings.cpp
+  utf8.cpp
 )
-target_link_libraries(repld_core PUBLIC repld_options repld_spdlog)  # for its fmt
+target_link_libraries(repld_core PUBLIC repld_options repld_spdlog PRIVATE Boost::headers)  # spdlog for its fmt
 
 # The same sources with a switch for every rule (rules.hpp): for tests and the simulator only.
 if(REPLD_TESTS)
   get_target_property(core_sources repld_core SOURCES)
   add_library(repld_core_switches STATIC ${core_sources})
   target_compile_definitions(repld_core_switches PUBLIC REPLD_RULE_SWITCHES)
-  target_link_libraries(repld_core_switches PUBLIC repld_options repld_spdlog)
+  target_link_libraries(repld_core_switches PUBLIC repld_options repld_spdlog PRIVATE Boost::headers)
 endif()

@@ -8,6 +8,7 @@
 #include <set>
 
 #include "core/quorum.hpp"
+#include "core/strings.hpp"
 
 namespace repld {
 
@@ -94,9 +95,8 @@ std::vector<placement_gap> topology_gaps(const cluster_state& state) {
 std::optional<placement_gap> similar_locations(const cluster_state& state) {
     std::map<std::string, const member*> seen;
     for (const member& m : state.members) {
-        std::string key;
-        for (const char c : m.location)
-            if (c != ' ') key += static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+        std::string key = to_lower(m.location);
+        std::erase(key, ' ');
         const member& first = *seen.try_emplace(key, &m).first->second;
         if (first.location == m.location) continue;
         return placement_gap{

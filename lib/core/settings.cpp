@@ -10,6 +10,7 @@
 
 #include "core/edit_distance.hpp"
 #include "core/rules.hpp"
+#include "core/strings.hpp"
 #include "core/units.hpp"
 
 namespace repld {
@@ -340,8 +341,7 @@ const std::vector<key_entry>& keys() {
 }  // namespace
 
 std::optional<bool> parse_bool(std::string_view typed) {
-    std::string text(typed);
-    for (char& c : text) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    const std::string text = to_lower(typed);
     if (text == "on" || text == "true" || text == "yes") return true;
     if (text == "off" || text == "false" || text == "no") return false;
     return std::nullopt;

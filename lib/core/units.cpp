@@ -9,6 +9,9 @@
 #include <system_error>
 #include <utility>
 
+#include "core/strings.hpp"
+#include "core/utf8.hpp"
+
 namespace repld {
 
 namespace {
@@ -62,31 +65,24 @@ std::string_view short_name(std::string_view name) {
     return name;
 }
 
-std::string_view without_blanks(std::string_view text) {
-    constexpr std::string_view blanks = " \t";
-    const auto first = text.find_first_not_of(blanks);
-    if (first == std::string_view::npos) return {};
-    return text.substr(first, text.find_last_not_of(blanks) - first + 1);
-}
-
 error refuse(const family& kind, std::string_view text, std::string why) {
     // Only the head of a long text is quoted: it may be a whole file pasted by mistake.
     constexpr std::size_t quoted_max = 40;
-    std::string head(text.substr(0, quoted_max));
+    std::string head = utf8_head(text, quoted_max);
     if (text.size() > quoted_max) head += "...";
     return {errc::usage, fmt::format("invalid {} \"{}\"", kind.noun, head), std::move(why),
             std::string(kind.hint)};
 }
 
 result<std::uint64_t> parse(const family& kind, std::string_view text) {
-    const auto trimmed = without_blanks(text);
+    const auto bare = trimmed(text, " \t");
     std::uint64_t number = 0;
-    const auto* const end = trimmed.data() + trimmed.size();
-    const auto [stop, ec] = std::from_chars(trimmed.data(), end, number);
+    const auto* const end = bare.data() + bare.size();
+    const auto [stop, ec] = std::from_chars(bare.data(), end, number);
     if (ec == std::errc::result_out_of_range) return refuse(kind, text, "The value is too large.");
     if (ec != std::errc{}) return refuse(kind, text, "It does not begin with a whole number.");
     const auto name =
-        without_blanks(trimmed.substr(static_cast<std::size_t>(stop - trimmed.data())));
+        trimmed(bare.substr(static_cast<std::size_t>(stop - bare.data())), " \t");
     if (name.empty()) return refuse(kind, text, "The unit is missing.");
     if (name.front() == '.' || name.front() == ',')
         return refuse(kind, text, "Fractions are not accepted; use a smaller unit.");

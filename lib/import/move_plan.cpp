@@ -7,6 +7,8 @@
 #include <cctype>
 
 #include "config/endpoint.hpp"
+#include "core/quoting.hpp"
+#include "core/strings.hpp"
 #include "schema/hba_lines.hpp"
 
 namespace repld::import {
@@ -23,16 +25,13 @@ std::string shell_text(const std::string& word) {
                std::string_view("_-./=@+%,:").find(c) != std::string_view::npos;
     };
     if (!word.empty() && std::all_of(word.begin(), word.end(), harmless)) return word;
-    std::string text = "'";
-    for (const char c : word) text += c == '\'' ? std::string("'\\''") : std::string(1, c);
-    return text + "'";
+    return shell_word(word);
 }
 
 std::string nearest_name(const std::string& given, bool lower_case) {
     constexpr std::size_t name_max = 63;
     std::string name;
-    for (char c : given) {
-        if (lower_case) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    for (const char c : lower_case ? to_lower(given) : given) {
         const bool kept = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
                           (c >= '0' && c <= '9') || c == '_' || c == '-' ||
                           (c == '.' && !lower_case);

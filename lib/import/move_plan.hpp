@@ -65,7 +65,7 @@ struct move_plan {
 
 // A YAML scalar on one line.
 [[nodiscard]] std::string yaml_scalar(const std::string& text);
-// One word for a shell.
+// One word of a command that people read: quoted only if it has to be.
 [[nodiscard]] std::string shell_text(const std::string& word);
 // The nearest name that repld accepts: for a node with `lower_case`, else for a location.
 [[nodiscard]] std::string nearest_name(const std::string& given, bool lower_case);

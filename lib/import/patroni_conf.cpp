@@ -8,6 +8,7 @@
 #include <set>
 #include <system_error>
 
+#include "core/strings.hpp"
 #include "import/patroni_yaml.hpp"
 #include "platform/files.hpp"
 #include "postgres/datadir/layout.hpp"
@@ -42,18 +43,13 @@ void flatten(const patroni_value& from, const std::string& prefix,
     }
 }
 
-std::string in_lower_case(std::string text) {
-    for (char& c : text) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
-    return text;
-}
-
 std::vector<std::string> path_of_variable(const std::string& variable) {
     static const std::set<std::string> used{
         "restapi_listen",      "restapi_connect_address",    "restapi_certfile",
         "postgresql_listen",   "postgresql_connect_address", "postgresql_config_dir",
         "postgresql_data_dir", "postgresql_bin_dir",         "citus_group",
         "citus_database"};
-    const std::string name = in_lower_case(variable.substr(variable.find('_') + 1));
+    const std::string name = to_lower(variable.substr(variable.find('_') + 1));
     const std::string section = name.substr(0, name.find('_'));
     const std::string key = name.substr(name.find('_') + 1);
     if (std::ranges::any_of(variable, [](char c) { return c >= 'a' && c <= 'z'; }))
@@ -77,7 +73,7 @@ void resolve_recovery(std::map<std::string, patroni_value>& postgresql) {
             recovery.children[name] = value;
     if (recovery.children.empty())
         for (const auto& [name, value] : postgresql["recovery_conf"].children)
-            recovery.children[in_lower_case(name)] = value;
+            recovery.children[to_lower(name)] = value;
     postgresql["recovery_conf"] = std::move(recovery);
 }
 
@@ -136,7 +132,7 @@ patroni_conf patroni_conf::with_dynamic(const patroni_conf& dynamic) const {
     patroni_value& parameters = own["parameters"] = {value_kind::mapping};
     for (const patroni_conf* source : {&dynamic, this})
         for (const auto& [name, value] : source->at("postgresql.parameters").children)
-            parameters.children[in_lower_case(name)] = value;
+            parameters.children[to_lower(name)] = value;
     resolve_recovery(own);
     // Without "authentication", Patroni assumes its oldest file format.
     if (!own.contains("authentication")) {

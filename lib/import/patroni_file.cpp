@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <set>
 
+#include "core/strings.hpp"
 #include "import/patroni_plan.hpp"
 #include "postgres/client/conninfo.hpp"
 
@@ -94,9 +95,7 @@ std::int64_t priority_of(const patroni_cluster& cluster, const patroni_tags& own
 
 std::string first_socket(const patroni_conf& conf) {
     const std::string all = conf.text("postgresql.parameters.unix_socket_directories");
-    std::string first = all.substr(0, all.find(','));
-    first.erase(first.find_last_not_of(" \"") + 1);
-    return first.erase(0, first.find_first_not_of(" \""));
+    return std::string(trimmed(split_at(all, ',').front(), " \""));
 }
 
 YAML::Node postgres_section_of(const patroni_member& m) {

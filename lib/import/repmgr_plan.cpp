@@ -9,6 +9,7 @@
 
 #include "config/problem.hpp"
 #include "core/settings.hpp"
+#include "core/strings.hpp"
 #include "core/units.hpp"
 #include "import/commit_mode.hpp"
 #include "postgres/client/conninfo.hpp"
@@ -177,8 +178,7 @@ result<chosen_setting> choose_failover(const repmgr_conf& conf) {
         return chosen_setting{"failover", "manual",
                               "not set in repmgr.conf, and repmgr's default is manual; to change "
                               "it, run \"replctl cluster settings failover automatic\""};
-    std::string value = entry->value;
-    for (char& c : value) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    const std::string value = to_lower(entry->value);
     if (value != "automatic" && value != "manual")
         return error{errc::configuration, fmt::format("invalid value in \"{}\"", entry->file),
                      complaint(*entry, fmt::format("found \"{}\", expected automatic or manual",

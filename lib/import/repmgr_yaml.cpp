@@ -7,6 +7,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "config/command_line.hpp"
+#include "core/strings.hpp"
 #include "import/repmgr_plan.hpp"
 #include "postgres/client/conninfo.hpp"
 
@@ -70,8 +71,7 @@ result<address> address_of(const repmgr_conf& conf, const repmgr_node& node,
 // Empty: the default, which repmgr also uses for a level that it does not know.
 std::string log_level_of(const repmgr_conf& conf, std::vector<std::string>& warnings) {
     const std::string level = conf.text("log_level");
-    std::string word = level;
-    for (char& c : word) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    const std::string word = to_lower(level);
     if (word == "debug" || word == "warning") return word;
     if (word == "info" || word == "notice" || word.empty()) return {};
     if (word == "err" || word == "error" || word == "alert" || word == "crit" || word == "emerg")

@@ -6,6 +6,7 @@
 #include <array>
 #include <set>
 
+#include "core/strings.hpp"
 #include "lost_rows/groups.hpp"
 #include "platform/parse_number.hpp"
 
@@ -43,8 +44,7 @@ std::optional<key_values> folded(std::optional<key_values> key) {
     if (!key) return key;
     for (api::db_text& value : *key) {
         std::string& text = value.bytes;
-        for (char& c : text)
-            if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
+        text = to_lower(text);
         text.erase(text.find_last_not_of(' ') + 1);
         if (text.find('.') == std::string::npos) continue;
         text.erase(text.find_last_not_of('0') + 1);

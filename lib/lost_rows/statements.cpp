@@ -5,28 +5,27 @@
 #include <algorithm>
 #include <array>
 
+#include "core/quoting.hpp"
+#include "core/utf8.hpp"
 #include "logging/printable.hpp"
 
 namespace repld::lost_rows {
 namespace {
 
-// The code point of the control character at the start of `text`, and its length. A line end would
-// end a comment, and the others are commands to a terminal.
-std::optional<std::pair<unsigned, std::size_t>> control_character(std::string_view text) {
-    const auto first = static_cast<unsigned char>(text[0]);
-    if (first < 0x20 || first == 0x7F) return {{first, 1}};
-    if (first == 0xC2 && api::utf8_length(text) == 2 && static_cast<unsigned char>(text[1]) < 0xA0)
-        return {{static_cast<unsigned char>(text[1]), 2}};
-    return std::nullopt;
+// The control character at the start of `text`. A line end would end a comment, and the others are
+// commands to a terminal.
+std::optional<utf8_character> control_character(std::string_view text) {
+    const auto first = first_character(text);
+    return first && first->is_control() ? first : std::nullopt;
 }
 
 std::string sql_identifier(const api::db_text& name) {
     std::string text;
     for (std::string_view rest = name.bytes; !rest.empty();) {
         const auto control = control_character(rest);
-        if (control) text += fmt::format("\\{:04x}", control->first);
+        if (control) text += fmt::format("\\{:04x}", control->code);
         if (!control) text.append(rest[0] == '"' || rest[0] == '\\' ? 2 : 1, rest[0]);
-        rest.remove_prefix(control ? control->second : 1);
+        rest.remove_prefix(control ? control->bytes : 1);
     }
     return fmt::format("{}\"{}\"", text.find('\\') == std::string::npos ? "" : "U&", text);
 }
@@ -90,12 +89,12 @@ std::string sql_literal(const std::optional<api::db_text>& value, bool sql_ascii
     if (!value) return "NULL";
     std::string text;
     for (std::string_view rest = value->bytes; !rest.empty();) {
-        std::size_t length = api::utf8_length(rest);
+        std::size_t length = first_character(rest).value_or(utf8_character()).bytes;
         const auto control = control_character(rest);
         if (rest[0] == '\n') {
             text += "\\n";
-        } else if (control && control->second == 2 && !sql_ascii) {
-            text += fmt::format("\\u{:04x}", control->first);
+        } else if (control && control->bytes == 2 && !sql_ascii) {
+            text += fmt::format("\\u{:04x}", control->code);
         } else if (control || length == 0) {
             text += fmt::format("\\x{:02x}", static_cast<unsigned char>(rest[0]));
             length = 1;
@@ -110,13 +109,10 @@ std::string sql_literal(const std::optional<api::db_text>& value, bool sql_ascii
 
 // psql would read a name with "=" as a connection string, and run one in backquotes.
 std::string connect_command(const api::db_text& database) {
-    std::string encoded;
-    for (const char c : database.bytes) {
-        const bool plain = (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_';
-        encoded += plain ? std::string(1, c) : fmt::format("%{:02X}", static_cast<std::uint8_t>(c));
-    }
-    if (encoded == database.bytes) return fmt::format("\\connect {}\n", encoded);
-    return fmt::format("\\connect -reuse-previous=on postgresql:///{}\n", encoded);
+    const std::string& name = database.bytes;
+    if (name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_") == std::string::npos)
+        return fmt::format("\\connect {}\n", name);
+    return fmt::format("\\connect -reuse-previous=on postgresql:///{}\n", percent_encoded(name));
 }
 
 std::string table_sql(const api::lost_table& table) {

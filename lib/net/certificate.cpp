@@ -13,6 +13,7 @@
 
 #include "core/hex.hpp"
 #include "core/plain_text.hpp"
+#include "platform/time_text.hpp"
 
 namespace repld::net {
 namespace {
@@ -66,10 +67,8 @@ std::int64_t seconds_since_1970(const ASN1_TIME* moment) {
 
 std::string moment_text(const ASN1_TIME* moment) {
     std::tm utc{};
-    std::array<char, 32> text{};
     if (moment == nullptr || ASN1_TIME_to_tm(moment, &utc) != 1) return "an unknown time";
-    std::strftime(text.data(), text.size(), "%Y-%m-%d %H:%M:%S UTC", &utc);
-    return text.data();
+    return platform::time_text(utc, "%F %T UTC");
 }
 
 }  // namespace

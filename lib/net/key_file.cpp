@@ -18,6 +18,8 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "core/hex.hpp"
+#include "core/strings.hpp"
+#include "core/utf8.hpp"
 
 namespace repld::net {
 namespace {
@@ -77,12 +79,8 @@ result<void> check_ownership(const std::string& path, const struct stat& status)
 }
 
 result<cluster_key> parse_key(const std::string& path, const secret_text& text) {
-    std::string_view digits(text.chars.data(), text.size);
-    // An editor, or copying through a window, may add these.
-    constexpr std::string_view blanks = " \t\r\n";
-    if (digits.starts_with("\xef\xbb\xbf")) digits.remove_prefix(3);
-    const auto first = std::min(digits.find_first_not_of(blanks), digits.size());
-    digits = digits.substr(first, digits.find_last_not_of(blanks) + 1 - first);
+    // An editor, or copying through a window, may add white space.
+    const std::string_view digits = trimmed(without_bom({text.chars.data(), text.size}));
     cluster_key::bytes_type bytes{};
     const bool good = read_hex(digits, bytes);
     const cluster_key key(bytes);

@@ -4,5 +4,6 @@ add_library(repld_platform STATIC
   host.cpp
   no_core.cpp
   os_error.cpp
+  time_text.cpp
 )
 target_link_libraries(repld_platform PUBLIC repld_core repld_options)

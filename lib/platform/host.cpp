@@ -8,6 +8,7 @@
 #include <cerrno>
 #include <cstdlib>
 
+#include "core/strings.hpp"
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
 
@@ -18,11 +19,6 @@ bool is_lower_hex(char c) {
     return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f');
 }
 
-std::string trimmed(std::string text) {
-    while (!text.empty() && (text.back() == '\n' || text.back() == ' ')) text.pop_back();
-    return text;
-}
-
 }  // namespace
 
 result<std::string> machine_id(const std::filesystem::path& root) {
@@ -31,7 +27,7 @@ result<std::string> machine_id(const std::filesystem::path& root) {
         if (!text) continue;
         // Many hosts have "uninitialized" (first boot of an image) or an empty file, which identify
         // nobody.
-        std::string id = trimmed(std::move(*text));
+        std::string id(trimmed(*text));
         if (id.size() == 32 && std::all_of(id.begin(), id.end(), is_lower_hex)) return id;
     }
     utsname name{};
@@ -42,7 +38,7 @@ result<std::string> machine_id(const std::filesystem::path& root) {
 result<std::string> boot_id() {
     auto text = read_file("/proc/sys/kernel/random/boot_id", 4096);
     if (!text) return text;
-    std::string id = trimmed(std::move(*text));
+    std::string id(trimmed(*text));
     const auto in_uuid = [](char c) { return is_lower_hex(c) || c == '-'; };
     if (id.size() != 36 || !std::all_of(id.begin(), id.end(), in_uuid)) {
         return error{errc::corrupt, fmt::format(R"(invalid kernel boot ID "{}")", id)};

@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 #include <string_view>
 
+#include "platform/time_text.hpp"
 #include "postgres/client/conninfo.hpp"
 
 namespace repld::schema {
@@ -101,17 +102,7 @@ std::string fit_evidence(const std::string& text) {
 }  // namespace
 
 std::string wall_clock_text(duration since_1970) {
-    const auto seconds = std::chrono::floor<std::chrono::seconds>(since_1970);
-    const auto micros =
-        std::chrono::duration_cast<std::chrono::microseconds>(since_1970 - seconds).count();
-    const std::time_t whole = static_cast<std::time_t>(seconds.count());
-    std::tm utc{};
-    if (::gmtime_r(&whole, &utc) == nullptr) return {};
-    std::array<char, 80> text{};
-    std::snprintf(text.data(), text.size(), "%04d-%02d-%02dT%02d:%02d:%02d.%06dZ",
-                  utc.tm_year + 1900, utc.tm_mon + 1, utc.tm_mday, utc.tm_hour, utc.tm_min,
-                  utc.tm_sec, static_cast<int>(micros));
-    return std::string(text.data());
+    return platform::iso_time_text(std::chrono::floor<std::chrono::microseconds>(since_1970));
 }
 
 std::string evidence_json(const std::vector<std::pair<std::string, std::string>>& evidence) {

@@ -25,6 +25,7 @@ STANDARD = NOT_IN_CORE | set("""algorithm any array atomic bit bitset cassert cc
     memory memory_resource new numbers numeric optional ostream queue random ranges ratio regex scoped_allocator set
     source_location span sstream stack stdexcept streambuf string string_view system_error tuple type_traits typeindex
     typeinfo unordered_map unordered_set utility valarray variant vector version""".split())
+TEXT_LIBRARIES = ("spdlog/fmt/fmt.h", "boost/algorithm/string/", "boost/nowide/utf/")
 
 ROLE_CHANGE = re.compile(r"\b(server_controller|borrowed_step|lend_for_lost_rows)\b|(?<=[.>])borrow(?=\()")
 SERVER_BORROWERS = (
@@ -66,7 +67,7 @@ def core_is_pure(tree):
                 yield Finding(path, line, "core-includes", f'"{name}" is not of core/')
             elif opened == "<" and name in NOT_IN_CORE:
                 yield Finding(path, line, "core-includes", f"<{name}> does I/O, waits or knows the time")
-            elif opened == "<" and name not in STANDARD and name != "spdlog/fmt/fmt.h":
+            elif opened == "<" and name not in STANDARD and not name.startswith(TEXT_LIBRARIES):
                 yield Finding(path, line, "core-includes", f"<{name}> is not a header of standard C++")
 
 

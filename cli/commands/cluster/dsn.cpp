@@ -11,6 +11,7 @@
 #include "api/poolers.hpp"
 #include "commands/commands.hpp"
 #include "config/endpoint.hpp"
+#include "core/quoting.hpp"
 #include "core/settings.hpp"
 #include "postgres/client/conninfo.hpp"
 
@@ -97,22 +98,6 @@ std::string libpq_string(const client_target& target, client_use use,
     return c.to_string();
 }
 
-std::string url_encoded(const std::string& text) {
-    constexpr std::string_view plain =
-        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.~";
-    constexpr std::string_view digits = "0123456789ABCDEF";
-    std::string encoded;
-    for (const char c : text) {
-        if (plain.find(c) != std::string_view::npos) {
-            encoded.push_back(c);
-            continue;
-        }
-        const auto byte = static_cast<unsigned char>(c);
-        encoded += {'%', digits[byte / 16U], digits[byte % 16U]};
-    }
-    return encoded;
-}
-
 std::string url_servers(const client_target& target) {
     std::string servers;
     for (const auto& [host, port] : target.servers) {
@@ -125,8 +110,8 @@ std::string url_servers(const client_target& target) {
 std::string jdbc_string(const client_target& target, client_use use,
                         const client_timeouts& limits) {
     std::string url =
-        "jdbc:postgresql://" + url_servers(target) + "/" + url_encoded(target.database) + "?";
-    if (!target.user.empty()) url += "user=" + url_encoded(target.user) + "&";
+        "jdbc:postgresql://" + url_servers(target) + "/" + percent_encoded(target.database) + "?";
+    if (!target.user.empty()) url += "user=" + percent_encoded(target.user) + "&";
     if (use == client_use::writes) url += "targetServerType=primary&";
     if (use == client_use::reads) url += "targetServerType=preferSecondary&";
     // loginTimeout is for all servers together, and the last one needs its time after silent ones.
@@ -151,9 +136,9 @@ std::vector<client_string> client_strings(const client_target& target, client_us
         {"python", libpq}};
     // node-postgres takes only one host.
     if (use == client_use::proxied)
-        strings.push_back({"node", fmt::format("postgresql://{}{}{}/{}", url_encoded(target.user),
+        strings.push_back({"node", fmt::format("postgresql://{}{}{}/{}", percent_encoded(target.user),
                                                target.user.empty() ? "" : "@", url_servers(target),
-                                               url_encoded(target.database))});
+                                               percent_encoded(target.database))});
     return strings;
 }
 

@@ -7,6 +7,7 @@
 
 #include "api/doctor.hpp"
 #include "commands/commands.hpp"
+#include "core/strings.hpp"
 #include "output/outcome_view.hpp"
 #include "output/text.hpp"
 
@@ -25,9 +26,8 @@ constexpr const char* check_names[] = {
 
 // REPLD_REPLICATION_LAG
 std::string plugin_name(std::string check) {
-    for (char& c : check)
-        c = c == '-' ? '_' : static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
-    return "REPLD_" + check;
+    std::ranges::replace(check, '-', '_');
+    return "REPLD_" + to_upper(check);
 }
 
 // UNKNOWN is worse than WARNING, and less bad than CRITICAL.

@@ -9,6 +9,8 @@
 #include <sstream>
 
 #include "config/command_line.hpp"
+#include "core/quoting.hpp"
+#include "core/utf8.hpp"
 #include "postgres/server/programs.hpp"
 
 namespace repld {
@@ -323,8 +325,6 @@ std::optional<lsn> estimate_position(const std::vector<backup>& known, const res
 }
 
 using config::backup_tool;
-using postgres::shell_word;
-
 std::string list_line(const config::backup_section& tool) {
     const std::string name = shell_word(tool.name);
     switch (tool.tool) {

@@ -9,6 +9,7 @@
 
 #include "api/restore.hpp"
 #include "async/delay.hpp"
+#include "core/quoting.hpp"
 #include "core/upgrade.hpp"
 #include "logging/redact.hpp"
 #include "operations/restore/archive_end.hpp"
@@ -189,7 +190,7 @@ task<result<void>> restore_stager::run_tool(staging_server s, backup chosen,
     const std::string line =
         restore_line(tool, chosen, place.data(), place.tablespaces(), s.target.timeline);
     process::command what =
-        process::shell_command("exec nice -n 10 /bin/sh -c " + postgres::shell_word(line));
+        process::shell_command("exec nice -n 10 /bin/sh -c " + shell_word(line));
     // cancel() finds the tool by this directory.
     what.working_dir = place.root;
     what.on_line = [&progress](std::string_view output) {

@@ -9,6 +9,7 @@
 #include <functional>
 #include <system_error>
 
+#include "core/quoting.hpp"
 #include "operations/restore/backups.hpp"
 #include "operations/restore/staging_dir.hpp"
 #include "platform/files.hpp"
@@ -73,7 +74,7 @@ task<result<server_signs>> signs_of(async::disk_worker& disk, staging_dir place)
 // pg_ctl hands them to a shell.
 std::string start_words(const staging_server& s) {
     const auto set = [](const std::string& name, const std::string& value) {
-        return " -c " + postgres::shell_word(name + "=" + value);
+        return " -c " + shell_word(name + "=" + value);
     };
     std::string words = set("data_directory", s.place.data().string()) +
                         set("hba_file", s.place.access().string()) +

@@ -2,11 +2,10 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include <array>
-#include <ctime>
 #include <limits>
 
 #include "api/codec.hpp"
+#include "platform/time_text.hpp"
 
 namespace repld {
 
@@ -67,14 +66,10 @@ result<restore_target> parse_target(const api::recovery_target& wire) {
 }
 
 std::string utc_text(std::int64_t us_since_1970) {
-    const std::time_t seconds = us_since_1970 / us_per_second;
-    std::tm parts{};
-    ::gmtime_r(&seconds, &parts);
-    std::array<char, 64> text{};
-    std::strftime(text.data(), text.size(), "%Y-%m-%d %H:%M:%S", &parts);
+    const std::chrono::seconds whole(us_since_1970 / us_per_second);
     std::string fraction = std::to_string(us_since_1970 % us_per_second + us_per_second).substr(1);
     while (!fraction.empty() && fraction.back() == '0') fraction.pop_back();
-    return std::string(text.data()) + (fraction.empty() ? "" : "." + fraction) + "+00";
+    return platform::utc_text(whole, "%F %T") + (fraction.empty() ? "" : "." + fraction) + "+00";
 }
 
 std::string describe(const restore_target& target) {

@@ -4,7 +4,7 @@
 
 #include "api/status.hpp"
 #include "operations/refusal.hpp"
-#include "schema/rows.hpp"
+#include "platform/time_text.hpp"
 #include "services/limits.hpp"
 
 namespace repld {
@@ -15,7 +15,7 @@ constexpr duration planned_interval = std::chrono::seconds(1);
 
 // Exact to the second.
 std::string time_text(duration since_1970) {
-    return schema::wall_clock_text(since_1970).substr(0, 19) + "Z";
+    return platform::utc_text(since_1970, "%FT%TZ");
 }
 
 std::string refusal_text(const api::reply<api::switchover_response>& reply) {

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <sstream>
 
+#include "core/strings.hpp"
 #include "operations/refusal.hpp"
 #include "operations/upgrade/new_home.hpp"
 #include "platform/files.hpp"
@@ -239,11 +240,9 @@ task<result<void>> add_database(std::string conninfo, old_server_facts& facts) {
 std::vector<std::string> libraries_in(std::string_view setting) {
     constexpr std::string_view libdir = "$libdir/";
     std::vector<std::string> names;
-    std::istringstream parts{std::string(setting)};
-    for (std::string part; std::getline(parts, part, ',');) {
-        const auto begin = part.find_first_not_of(" \"");
-        if (begin == std::string::npos) continue;
-        std::string name = part.substr(begin, part.find_last_not_of(" \"") + 1 - begin);
+    for (const std::string& part : split_at(setting, ',')) {
+        std::string name(trimmed(part, " \""));
+        if (name.empty()) continue;
         if (name.starts_with(libdir)) name.erase(0, libdir.size());
         if (name.ends_with(".so")) name.resize(name.size() - 3);
         // A library with a path does not depend on the version.

@@ -7,6 +7,8 @@
 #include <cctype>
 #include <memory>
 
+#include "core/quoting.hpp"
+
 namespace repld::postgres {
 namespace {
 
@@ -17,18 +19,6 @@ using option_list = std::unique_ptr<PQconninfoOption, free_options>;
 
 bool is_uri(std::string_view text) {
     return text.starts_with("postgresql://") || text.starts_with("postgres://");
-}
-
-std::string quoted_value(std::string_view value) {
-    if (!value.empty() && value.find_first_of(" \t\n\r\f\v'\\") == std::string_view::npos) {
-        return std::string(value);
-    }
-    std::string text = "'";
-    for (const char c : value) {
-        if (c == '\'' || c == '\\') text.push_back('\\');
-        text.push_back(c);
-    }
-    return text + "'";
 }
 
 // Each keyword in the written order, with the whole text of its setting. Errors are left to libpq.
@@ -200,7 +190,7 @@ std::string conninfo::to_string() const {
     std::string text;
     for (const auto& [key, value] : entries_) {
         if (!text.empty()) text.push_back(' ');
-        text += key + "=" + quoted_value(value);
+        text += key + "=" + conninfo_value(value);
     }
     return text;
 }

@@ -10,19 +10,10 @@
 #include <vector>
 
 #include "async/name_resolver.hpp"
+#include "core/strings.hpp"
 
 namespace repld::postgres {
 namespace {
-
-std::vector<std::string> split(std::string_view text) {
-    std::vector<std::string> parts;
-    for (;;) {
-        const auto comma = text.find(',');
-        parts.emplace_back(text.substr(0, comma));
-        if (comma == std::string_view::npos) return parts;
-        text.remove_prefix(comma + 1);
-    }
-}
 
 bool is_local(std::string_view host) {
     return host.empty() || host.front() == '/' || host.front() == '@';
@@ -60,9 +51,7 @@ task<result<std::vector<std::string>>> look_up(std::string name,
 }
 
 std::string joined(const std::vector<std::string>& parts) {
-    std::string text;
-    for (std::size_t i = 0; i < parts.size(); ++i) text += (i == 0 ? "" : ",") + parts[i];
-    return text;
+    return fmt::to_string(fmt::join(parts, ","));
 }
 
 }  // namespace
@@ -77,8 +66,8 @@ task<result<conninfo>> resolve_hosts(conninfo target,
         const char* address = std::getenv("PGHOSTADDR");
         if (from_environment != nullptr && address == nullptr) host = from_environment;
     }
-    const auto hosts = split(host);
-    const auto ports = split(target.get("port").value_or(""));
+    const auto hosts = split_at(host, ',');
+    const auto ports = split_at(target.get("port").value_or(""), ',');
     bool names = false;
     for (const auto& h : hosts) names = names || !(is_local(h) || is_address(h));
     if (!names) co_return target;

@@ -16,6 +16,7 @@
 #include <system_error>
 #include <vector>
 
+#include "core/strings.hpp"
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
 #include "platform/unique_fd.hpp"
@@ -50,12 +51,11 @@ bool is_database_state(const std::string& top_level_name) {
 }
 
 // Quotes are removed. Those in `quotes` also protect separators.
-std::vector<std::string> split_words(std::string_view text, std::string_view separators,
-                                     std::string_view quotes) {
+std::vector<std::string> split_quoted(std::string_view text, std::string_view separators) {
     std::vector<std::string> words(1);
     bool quoted = false;
     for (const char c : text) {
-        if (quotes.find(c) != std::string_view::npos)
+        if (c == '"')
             quoted = !quoted;
         else if (!quoted && separators.find(c) != std::string_view::npos)
             words.emplace_back();
@@ -83,7 +83,7 @@ public:
 
     // "-c" "hba_file=..." or "--hba-file=...", as postmaster.opts quotes them.
     void add_arguments(std::string_view arguments) {
-        for (const std::string& word : split_words(arguments, " ", "\"")) {
+        for (const std::string& word : split_quoted(arguments, " ")) {
             const auto equals = word.find('=');
             if (equals == std::string::npos) continue;
             std::string name = word.substr(0, equals);
@@ -100,7 +100,7 @@ public:
         if (!visited_.insert(fs::weakly_canonical(file, failed)).second) return;
         std::istringstream lines(platform::read_file(file, auth_file_bytes_max).value_or(""));
         for (std::string line; std::getline(lines, line);) {
-            const auto words = split_words(line.substr(0, line.find('#')), " \t\r,", "\"");
+            const auto words = split_quoted(line.substr(0, line.find('#')), " \t\r,");
             const fs::path target = words.size() == 2 ? file.parent_path() / words[1] : fs::path();
             if (!target.empty() && (words[0] == "include" || words[0] == "include_if_exists"))
                 add_auth_file(target);
@@ -132,7 +132,7 @@ private:
         } else if (name.ends_with("_command") || name == "primary_conninfo") {
             // Scripts, passphrase files, client certificates.
             std::error_code failed;
-            for (const std::string& word : split_words(value, " \t=;&|<>()'\"", ""))
+            for (const std::string& word : split_words(value, " \t=;&|<>()'\""))
                 if (fs::is_regular_file(data_ / word, failed) &&
                     fs::file_size(data_ / word, failed) <= command_file_bytes_max)
                     add(found_.configuration, data_ / word);

@@ -10,6 +10,8 @@
 #include <bit>
 #include <span>
 
+#include "core/strings.hpp"
+
 namespace repld::postgres {
 namespace {
 
@@ -64,13 +66,8 @@ std::vector<interface_address> local_interfaces() {
 
 std::vector<std::string> list_items(std::string_view list) {
     std::vector<std::string> items;
-    while (!list.empty()) {
-        auto item = list.substr(0, list.find(','));
-        list.remove_prefix(std::min(list.size(), item.size() + 1));
-        while (item.starts_with(' ')) item.remove_prefix(1);
-        while (item.ends_with(' ')) item.remove_suffix(1);
-        if (!item.empty()) items.emplace_back(item);
-    }
+    for (const std::string& field : split_at(list, ','))
+        if (const auto item = trimmed(field); !item.empty()) items.emplace_back(item);
     return items;
 }
 

@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "async/spawn.hpp"
+#include "core/quoting.hpp"
 #include "logging/redact.hpp"
 #include "postgres/clone/clone_config.hpp"
 #include "postgres/format/controldata.hpp"
@@ -15,12 +16,6 @@ namespace repld::postgres {
 namespace {
 
 constexpr duration judge_limit = std::chrono::seconds(10);
-
-std::string quoted_for_shell(const std::string& text) {
-    std::string out = "'";
-    for (const char c : text) out += c == '\'' ? std::string("'\\''") : std::string(1, c);
-    return out + "'";
-}
 
 error not_ours(std::string detail) {
     return {errc::refused,
@@ -73,7 +68,7 @@ result<std::string> restore_command_line(std::string_view command,
                                      "target directory) and %%.",
                                      letter)};
         named = named || letter == 'd';
-        line += letter == 'd' ? quoted_for_shell(folder.string()) : "%";
+        line += letter == 'd' ? shell_word(folder.string()) : "%";
     }
     if (!named)
         return error{errc::configuration, "invalid clone command",

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <system_error>
 
+#include "core/quoting.hpp"
 #include "platform/files.hpp"
 #include "postgres/format/debian_cluster.hpp"
 #include "postgres/format/settings_file.hpp"
@@ -237,9 +238,7 @@ std::string start_arguments(const fs::path& data_directory, const fs::path& root
     }
     const auto file = conf_outside(data_directory, root);
     if (!file) return {};
-    std::string quoted;
-    for (const char c : file->string()) quoted += c == '\'' ? "'\\''" : std::string(1, c);
-    return "-c 'config_file=" + quoted + "'";
+    return "-c " + shell_word("config_file=" + file->string());
 }
 
 result<void> forget_recovery_target(const fs::path& data_directory, const fs::path& root) {

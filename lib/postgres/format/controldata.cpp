@@ -10,6 +10,7 @@
 #include <string>
 #include <utility>
 
+#include "core/strings.hpp"
 #include "platform/files.hpp"
 #include "platform/parse_number.hpp"
 #include "postgres/format/wal_file.hpp"
@@ -29,13 +30,6 @@ constexpr std::array<std::pair<cluster_state_on_disk, const char*>, 7> state_nam
     {cluster_state_on_disk::in_archive_recovery, "in archive recovery"},
     {cluster_state_on_disk::in_production, "in production"},
 }};
-
-std::string_view trimmed(std::string_view text) {
-    constexpr std::string_view blanks = " \t\r\n";
-    const auto begin = text.find_first_not_of(blanks);
-    if (begin == std::string_view::npos) return {};
-    return text.substr(begin, text.find_last_not_of(blanks) - begin + 1);
-}
 
 std::optional<cluster_state_on_disk> parse_state(std::string_view text) {
     for (const auto& [state, name] : state_names) {

@@ -9,6 +9,7 @@
 #include <cctype>
 #include <cerrno>
 
+#include "core/strings.hpp"
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
 #include "platform/unique_fd.hpp"
@@ -21,14 +22,6 @@ namespace fs = std::filesystem;
 
 constexpr std::size_t file_bytes_max = 1024 * 1024;
 constexpr const char* file_name = "postgresql.auto.conf";
-
-std::string lower(std::string_view text) {
-    std::string out(text);
-    std::transform(out.begin(), out.end(), out.begin(), [](char c) {
-        return static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
-    });
-    return out;
-}
 
 bool is_space(char c) {
     return c == ' ' || c == '\t' || c == '\r' || c == '\f' || c == '\v';
@@ -93,7 +86,7 @@ parsed_line parse_line(std::string_view line) {
     std::size_t length = 0;
     while (length < line.size() && in_name(line[length])) ++length;
     if (length == 0) return out;
-    out.name = lower(line.substr(0, length));
+    out.name = to_lower(line.substr(0, length));
     line.remove_prefix(length);
     skip_space();
     if (!line.empty() && line.front() == '=') line.remove_prefix(1);
@@ -137,7 +130,7 @@ std::string quote_setting(std::string_view value) {
 
 std::string change_settings(std::string_view file, const setting_changes& changes) {
     std::map<std::string, std::optional<std::string>> wanted;
-    for (const auto& [name, value] : changes) wanted[lower(name)] = value;
+    for (const auto& [name, value] : changes) wanted[to_lower(name)] = value;
     std::string out;
     for_each_line(file, [&](std::string_view line) {
         const auto parsed = parse_line(line);
@@ -152,7 +145,7 @@ std::string change_settings(std::string_view file, const setting_changes& change
 }
 
 std::optional<std::string> find_setting(std::string_view file, std::string_view name) {
-    const std::string wanted = lower(name);
+    const std::string wanted = to_lower(name);
     std::optional<std::string> found;
     for_each_line(file, [&](std::string_view line) {
         auto parsed = parse_line(line);

@@ -4,6 +4,8 @@
 #include <cctype>
 #include <charconv>
 
+#include "core/strings.hpp"
+
 namespace repld::postgres {
 
 unsigned standbys_awaited(std::string text) {
@@ -11,10 +13,7 @@ unsigned standbys_awaited(std::string text) {
     if (first == std::string::npos) return 0;
     text.erase(0, first);
     for (const std::string word : {"any", "first"}) {
-        const bool starts = text.size() > word.size() &&
-                            std::equal(word.begin(), word.end(), text.begin(), [](char a, char b) {
-                                return a == std::tolower(static_cast<unsigned char>(b));
-                            });
+        const bool starts = to_lower(text).starts_with(word);
         const auto next = text.find_first_not_of(" \t\n\r", word.size());
         if (starts && next != std::string::npos && std::isdigit(text[next]) != 0)
             text.erase(0, next);

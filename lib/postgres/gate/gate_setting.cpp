@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/quoting.hpp"
 #include "platform/files.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/wal_scan.hpp"
@@ -46,9 +47,9 @@ std::string prefix_word(const fs::path& path) {
         return std::isalnum(c) != 0 || c == '/' || c == '.' || c == '-' || c == '_';
     };
     if (std::ranges::all_of(text, is_plain)) return text;
-    std::string word = "'";
-    for (const char c : text) word += c == '\'' ? "'\\''" : std::string(c == '%' ? 2 : 1, c);
-    return word + "'";
+    std::string word;
+    for (const char c : shell_word(text)) word.append(c == '%' ? 2 : 1, c);
+    return word;
 }
 
 result<std::string> command_in_conf(const fs::path& data, fs::path config_file) {

@@ -29,12 +29,6 @@ task<result<void>> run_program(process::command what, std::string purpose, durat
     co_return result<void>();
 }
 
-std::string shell_word(std::string_view text) {
-    std::string word = "'";
-    for (const char c : text) word += c == '\'' ? "'\\''" : std::string(1, c);
-    return word + "'";
-}
-
 std::string file_tail(const std::filesystem::path& file, std::size_t bytes) {
     std::ifstream in(file, std::ios::binary | std::ios::ate);
     if (!in) return {};

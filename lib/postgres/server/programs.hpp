@@ -20,9 +20,6 @@ task<result<std::string>> program_output(process::command what, std::string purp
                                          duration limit);
 task<result<void>> run_program(process::command what, std::string purpose, duration limit);
 
-// Quotes any text as one word of a shell's command line.
-[[nodiscard]] std::string shell_word(std::string_view text);
-
 // At most that many bytes from the end of a file; empty if it cannot be read. Blocks on the disk.
 [[nodiscard]] std::string file_tail(const std::filesystem::path& file, std::size_t bytes);
 

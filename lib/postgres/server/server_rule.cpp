@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "core/strings.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/server/server_sql.hpp"
 
@@ -17,10 +18,6 @@ constexpr std::size_t name_bytes_max = 63;
 // Stands before the owner's value in a hold.
 constexpr std::string_view kept_prefix = "_repld_kept ";
 constexpr std::string_view any_prefix = "ANY ";
-
-char lower_case(char c) noexcept {
-    return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-}
 
 bool usable(std::string_view name) noexcept {
     if (name.empty() || name.size() > name_bytes_max || name == "*") return false;
@@ -80,8 +77,7 @@ error cannot(std::string detail) {
 }  // namespace
 
 bool same_name(std::string_view left, std::string_view right) noexcept {
-    return std::equal(left.begin(), left.end(), right.begin(), right.end(),
-                      [](char a, char b) { return lower_case(a) == lower_case(b); });
+    return to_lower(left) == to_lower(right);
 }
 
 std::string under_name(const std::string& conninfo_text, std::string_view name) {

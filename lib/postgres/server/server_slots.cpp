@@ -7,6 +7,7 @@
 #include <chrono>
 #include <limits>
 
+#include "core/strings.hpp"
 #include "postgres/datadir/slot_files.hpp"
 #include "postgres/format/settings_file.hpp"
 #include "postgres/server/server_state.hpp"
@@ -130,9 +131,7 @@ constexpr duration sync_slots_limit = std::chrono::seconds(5);
 
 // Slot names are lower case and have no blanks, so quotes around one mean nothing.
 std::string bare_name(std::string_view text) {
-    const auto first = text.find_first_not_of(" \t\"");
-    if (first == std::string_view::npos) return {};
-    return std::string(text.substr(first, text.find_last_not_of(" \t\"") - first + 1));
+    return std::string(trimmed(text, " \t\""));
 }
 
 }  // namespace

@@ -58,6 +58,7 @@ endfunction()
 # The parsers under test.
 set(parsers
   core/cluster_state.cpp core/edit_distance.cpp core/error.cpp core/settings.cpp core/types.cpp core/units.cpp
+  core/plain_text.cpp core/quoting.cpp core/strings.cpp core/utf8.cpp
   net/envelope.cpp net/frame.cpp net/hello.cpp net/http_message.cpp
   config/accepted.cpp config/describe.cpp config/endpoint.cpp config/loader.cpp config/problem.cpp
   config/section_reader.cpp
