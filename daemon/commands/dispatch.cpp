@@ -8,6 +8,7 @@
 #include <array>
 
 #include "commands/request_rights.hpp"
+#include "core/utf8.hpp"
 #include "services/releases.hpp"
 
 namespace repld {
@@ -28,7 +29,7 @@ std::optional<error> why_too_long(const json& value, const std::string& name) {
     const std::size_t size =
         std::max(name.size(), value.is_string() ? value.get_ref<const std::string&>().size() : 0);
     if (size > argument_bytes_max)
-        return error{errc::usage, fmt::format("argument \"{}\" is too long", name.substr(0, 64)),
+        return error{errc::usage, fmt::format("argument \"{}\" is too long", utf8_head(name, 64)),
                      fmt::format("It has {} bytes; the limit is {}.", size, argument_bytes_max)};
     if (!value.is_structured()) return std::nullopt;
     for (auto it = value.begin(); it != value.end(); ++it)

@@ -15,6 +15,7 @@
 #include <thread>
 #include <vector>
 
+#include "core/utf8.hpp"
 #include "platform/boottime.hpp"
 #include "platform/files.hpp"
 #include "platform/parse_number.hpp"
@@ -55,7 +56,7 @@ std::string last_line(const fs::path& file) {
     else if (lines > 2)
         text.erase(0, text.rfind('\n') + 1);
     std::ranges::replace(text, '\n', ' ');
-    return text.substr(0, message_bytes_max);
+    return utf8_head(text, message_bytes_max);
 }
 
 // PostgreSQL's log pipe among them: its logger stays for as long as anybody has that.

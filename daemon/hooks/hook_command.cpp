@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "config/command_line.hpp"
+#include "core/utf8.hpp"
 
 namespace repld {
 
@@ -29,7 +30,7 @@ std::string hook_value(char letter, const hook_facts& facts) {
 
 process::command hook_command(const std::string& line, bool by_shell, const hook_facts& facts) {
     const auto value = [&](char letter) {
-        return hook_value(letter, facts).substr(0, value_bytes_max);
+        return utf8_head(hook_value(letter, facts), value_bytes_max);
     };
     std::vector<std::string> words;
     if (const auto split = config::split_command(line); split && !by_shell)

@@ -4,6 +4,7 @@
 
 #include "async/spawn.hpp"
 #include "core/spans.hpp"
+#include "core/utf8.hpp"
 #include "platform/boottime.hpp"
 #include "services/event_message.hpp"
 
@@ -19,7 +20,7 @@ constexpr int not_found = 127;
 
 std::string last_line(std::string output) {
     while (!output.empty() && output.back() == '\n') output.pop_back();
-    return output.substr(output.rfind('\n') + 1).substr(0, 200);
+    return utf8_head(output.substr(output.rfind('\n') + 1), 200);
 }
 
 task<void> run_promotion_hook(process::command what, duration limit,

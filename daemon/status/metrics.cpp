@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "core/sync_set.hpp"
+#include "core/utf8.hpp"
 #include "services/reporting.hpp"
 #include "version/version.hpp"
 
@@ -17,10 +18,10 @@ namespace repld {
 
 namespace {
 
-// Within the quotes of a label.
+// Within the quotes of a label. A warning may quote a path or a setting, which can hold any bytes.
 std::string escaped(std::string_view text) {
     std::string out;
-    for (const char c : text) {
+    for (const char c : valid_utf8(text)) {
         if (c == '\\' || c == '"') out += '\\';
         if (c == '\n')
             out += "\\n";

@@ -23,6 +23,8 @@
 #include "config/typed_text.hpp"
 #include "config/upgraded_values.hpp"
 #include "config/yaml_tree.hpp"
+#include "core/strings.hpp"
+#include "core/utf8.hpp"
 
 namespace repld::config {
 namespace {
@@ -30,17 +32,9 @@ namespace {
 // Probable mistakes in a repld.yaml that is valid all the same. Released versions accepted them,
 // so they are warnings. Pure.
 
-std::vector<std::string_view> split_at(char separator, std::string_view text) {
-    std::vector<std::string_view> parts;
-    while (!text.empty()) {
-        parts.push_back(text.substr(0, text.find(separator)));
-        text.remove_prefix(std::min(parts.back().size() + 1, text.size()));
-    }
-    return parts;
-}
-
 void warn_of_events(const yaml_node& value, std::vector<problem>& warnings) {
-    const auto known = split_at(' ', event_names);
+    const auto names = split_words(event_names);
+    const std::vector<std::string_view> known(names.begin(), names.end());
     const auto typed = accept_events(value.text);
     if (!typed) return;
     for (const std::string& name : *typed) {
@@ -56,7 +50,7 @@ void warn_of_events(const yaml_node& value, std::vector<problem>& warnings) {
 
 void warn_below(const yaml_node& node, const std::string& key, std::vector<problem>& warnings) {
     if (key == "hooks.events") warn_of_events(node, warnings);
-    if (plain_text(node.text) != node.text)
+    if (has_lookalike(node.text))
         add_problem(warnings, {node.line, key,
                                "the value contains a no-break space, a curly quote or an invisible "
                                "character, which is taken literally; retype it if it was pasted"});
@@ -87,12 +81,12 @@ void warn_of_values(const yaml_node& root, std::vector<problem>& warnings) {
 }
 
 // Keys that were uncommented without their section, and so landed in the one above.
-void warn_of_commented_sections(std::string_view text, std::vector<problem>& warnings) {
+void warn_of_commented_sections(const std::vector<std::string>& lines, std::vector<problem>& warnings) {
     keyed_line heading;  // the last commented section, while its lines go on
     int heading_number = 0;
     int number = 0;
     std::vector<keyed_line> parents;
-    for (const std::string_view raw : split_at('\n', text)) {
+    for (const std::string_view raw : lines) {
         ++number;
         const keyed_line line = read_keyed_line(raw);
         if (line.key.empty()) continue;
@@ -114,6 +108,14 @@ void warn_of_commented_sections(std::string_view text, std::vector<problem>& war
                      "is read as a key of \"{}\", because \"{}:\" on line {} is commented out",
                      parents.back().key, heading.key, heading_number)});
         parents.push_back(line);
+    }
+}
+
+void name_slips(const std::vector<std::string>& lines, std::vector<problem>& problems) {
+    for (problem& p : problems) {
+        const auto index = static_cast<std::size_t>(p.line - 1);
+        if (index >= lines.size()) continue;
+        if (const auto slip = slip_in(lines[index]); !slip.empty()) p.text.append("; ").append(slip);
     }
 }
 
@@ -166,37 +168,6 @@ result<std::string> read_file(const std::string& file) {
     return unfit(file, fmt::format("It is larger than {} kB.", file_size_max / 1024));
 }
 
-// The length of the UTF-8 character at `at`, judged by its lead and continuation bytes; 0: none.
-std::size_t character_length(const std::string& text, std::size_t at) {
-    const auto byte = [&](std::size_t i) { return static_cast<unsigned char>(text[i]); };
-    const auto lead = byte(at);
-    if (lead < 0x80) return 1;
-    const std::size_t length = lead >= 0xf0 ? 4 : lead >= 0xe0 ? 3 : 2;
-    if (lead < 0xc2 || lead > 0xf4 || at + length > text.size()) return 0;
-    for (std::size_t i = at + 1; i < at + length; ++i)
-        if ((byte(i) & 0xc0) != 0x80) return 0;
-    return length;
-}
-
-// Notes the first thing that no text file has; whether there was one.
-bool is_binary(const std::string& text, std::vector<problem>& problems) {
-    int line = 1;
-    for (std::size_t at = 0; at < text.size();) {
-        const char c = text[at];
-        const auto length = character_length(text, at);
-        const bool control = static_cast<unsigned char>(c) < 0x20 || c == 0x7f;
-        if (length == 0 || (control && c != '\n' && c != '\r' && c != '\t')) {
-            add_problem(problems, {line, "",
-                                   length == 0 ? "found a byte that is not UTF-8, expected text"
-                                               : "found a control character, expected text"});
-            return true;
-        }
-        if (c == '\n') ++line;
-        at += length;
-    }
-    return false;
-}
-
 }  // namespace
 
 std::filesystem::path find_file(const std::optional<std::string>& command_line) {
@@ -208,20 +179,13 @@ std::filesystem::path find_file(const std::optional<std::string>& command_line) 
 
 outcome parse(const std::string& bytes, const conninfo_check& check) {
     outcome o;
-    const std::string text = plain_text(bytes);
-    if (is_binary(text, o.problems)) return o;
-    const auto read = [&check](const std::string& yaml) {
-        outcome found;
-        const auto document = parse_yaml(yaml, found.problems);
-        if (document.syntax_ok) found.value = read_sections(document.root, check, found.problems);
-        if (found.problems.empty()) warn_of_values(document.root, found.warnings);
-        return found;
-    };
-    // A file without a slip is taken literally, also a curly quote in a password.
-    o = read(decoded_text(bytes));
-    const std::string plain = plain_yaml(text);
-    if (!o.problems.empty()) o = read(plain);
-    warn_of_commented_sections(plain, o.problems.empty() ? o.warnings : o.problems);
+    const auto document = parse_yaml(bytes, o.problems);
+    if (document.syntax_ok) o.value = read_sections(document.root, check, o.problems);
+    if (o.problems.empty()) warn_of_values(document.root, o.warnings);
+    // Only for advice, which a file in UTF-16 or UTF-32 goes without.
+    const auto lines = split_lines(without_bom(bytes));
+    name_slips(lines, o.problems);
+    warn_of_commented_sections(lines, o.problems.empty() ? o.warnings : o.problems);
     std::stable_sort(o.problems.begin(), o.problems.end(),
                      [](const problem& a, const problem& b) { return a.line < b.line; });
     return o;

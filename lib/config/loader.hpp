@@ -32,7 +32,7 @@ struct outcome {
 [[nodiscard]] outcome parse(const std::string& bytes, const conninfo_check& check = {});
 
 // Reads and judges a file. errc::configuration: wrong content (DETAIL: one line per problem, each
-// "file:line: key: found ..., expected ..."), too large, binary or no regular file. errc::io: it
+// "file:line: key: found ..., expected ..."), too large or no regular file. errc::io: it
 // cannot be read. Values of before a major upgrade of PostgreSQL are replaced
 // (upgraded_values.hpp), with its errors. Reads the disk: not for the event loop of a running
 // daemon with a lease to keep.

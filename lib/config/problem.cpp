@@ -34,6 +34,8 @@ std::string_view nearest(std::string_view typed, const std::vector<std::string_v
     std::string_view best;
     std::size_t best_distance = std::max<std::size_t>(1, typed.size() / 3) + 1;
     for (const auto candidate : known) {
+        // The distance is at least the difference in length, and slow to compute for a long word.
+        if (typed.size() >= candidate.size() + best_distance) continue;
         const auto distance = edit_distance(typed, candidate);
         if (distance < best_distance) {
             best_distance = distance;

@@ -13,6 +13,9 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "core/plain_text.hpp"
+#include "core/utf8.hpp"
+
 namespace repld::config {
 
 namespace {
@@ -26,16 +29,21 @@ struct open_container {
 
 class tree_builder final : public YAML::EventHandler {
 public:
-    tree_builder(const std::string& text, std::vector<problem>& problems)
-        : text_(text), problems_(problems) {}
+    explicit tree_builder(std::vector<problem>& problems) : problems_(problems) {}
 
-    yaml_node take_root() { return std::move(root_); }
+    yaml_document take() { return {std::move(root_), readable_}; }
 
     void OnDocumentStart(const YAML::Mark& mark) override {
         if (++documents_ == 2)
             complain(line_of(mark), "a second document (\"---\") is not allowed");
     }
-    void OnDocumentEnd() override {}
+    // yaml-cpp takes the end of the file for a missing closing quote, so the rest of the file would
+    // silently become one value. Its only trace is the last line break, folded into a space.
+    void OnDocumentEnd() override {
+        if (!open_quote_) return;
+        complain(*open_quote_, "the closing quote is missing, or the value ends with a space");
+        readable_ = false;
+    }
     void OnNull(const YAML::Mark& mark, YAML::anchor_t anchor) override {
         refuse_anchor(mark, anchor);
         yaml_node node;
@@ -52,12 +60,17 @@ public:
                   const std::string& value) override {
         refuse_anchor(mark, anchor);
         refuse_tag(mark, tag);
-        if (!closed_on_its_line(mark))
-            complain(line_of(mark), "a quoted string must end on the line where it begins");
+        open_quote_.reset();
+        if (tag == "!" && value.ends_with(' ')) open_quote_ = line_of(mark);
+        // yaml-cpp does not check UTF-8.
+        if (!is_utf8(value)) {
+            complain(line_of(mark), "found a byte that is not UTF-8, expected text");
+            readable_ = false;
+        }
         yaml_node node;
         node.type = yaml_node::kind::scalar;
         node.line = line_of(mark);
-        node.text = value;
+        node.text = valid_utf8(value);
         attach(std::move(node));
     }
     void OnSequenceStart(const YAML::Mark& mark, const std::string& tag, YAML::anchor_t anchor,
@@ -86,20 +99,6 @@ private:
         // "?" is a plain node and "!" a quoted scalar: neither was written by the person.
         if (!tag.empty() && tag != "?" && tag != "!")
             complain(line_of(mark), "tags (\"!name\") are not supported");
-    }
-
-    // yaml-cpp takes the end of the file for a missing closing quote: the rest of the file would
-    // silently become one value.
-    bool closed_on_its_line(const YAML::Mark& mark) const {
-        const auto begin = static_cast<std::size_t>(mark.pos);
-        if (begin >= text_.size()) return true;
-        const char quote = text_[begin];
-        if (quote != '"' && quote != '\'') return true;
-        for (std::size_t at = begin + 1; at < text_.size() && text_[at] != '\n'; ++at) {
-            if (text_[at] == quote) return true;  // a doubled single quote closes on this line too
-            if (text_[at] == '\\' && quote == '"') ++at;
-        }
-        return false;
     }
 
     void open(yaml_node::kind type, const YAML::Mark& mark, const std::string& tag,
@@ -157,34 +156,41 @@ private:
         return prefix;
     }
 
-    const std::string& text_;
     std::vector<problem>& problems_;
     std::vector<open_container> open_;
     yaml_node root_;
     int documents_ = 0;
+    std::optional<int> open_quote_;  // the line of the latest scalar, if it looks unclosed
+    bool readable_ = true;
 };
+
+// yaml-cpp says what its parser met, not what was typed.
+std::string_view advice_for(const std::string& message) {
+    if (message == YAML::ErrorMsg::MAP_VALUE || message == YAML::ErrorMsg::END_OF_MAP)
+        return "; check the indentation, the quotes and the form \"key: value\" here and in the "
+               "line before";
+    if (message.starts_with(YAML::ErrorMsg::INVALID_ESCAPE))
+        return "; found a backslash within double quotes, or a NUL byte";
+    return {};
+}
 
 }  // namespace
 
-yaml_document parse_yaml(const std::string& with_mark, std::vector<problem>& problems) {
+yaml_document parse_yaml(const std::string& bytes, std::vector<problem>& problems) {
     yaml_document document;
-    // yaml-cpp does not count a byte order mark, and positions must mean the same here.
-    constexpr std::string_view byte_order_mark = "\xef\xbb\xbf";
-    const bool marked = with_mark.starts_with(byte_order_mark);
-    const auto text = marked ? with_mark.substr(byte_order_mark.size()) : with_mark;
-    tree_builder builder(text, problems);
+    tree_builder builder(problems);
     try {
-        std::istringstream stream(text);
+        std::istringstream stream(bytes);
         YAML::Parser parser(stream);
         constexpr int documents_max = 2;
         for (int i = 0; i < documents_max && parser.HandleNextDocument(builder); ++i) continue;
-        document.root = builder.take_root();
+        document = builder.take();
     } catch (const YAML::Exception& e) {
         document.syntax_ok = false;
         const bool placed = !e.mark.is_null();
         const auto place = placed ? fmt::format(" (column {})", e.mark.column + 1) : std::string();
         add_problem(problems, {placed ? e.mark.line + 1 : 1, "",
-                               fmt::format("YAML syntax error: {}{}", e.msg, place)});
+                               fmt::format("YAML syntax error: {}{}{}", escaped(e.msg), place, advice_for(e.msg))});
     }
     return document;
 }

@@ -27,12 +27,12 @@ struct yaml_entry {
     yaml_node value;
 };
 
-// The tree of `text`; mistakes are added to `problems`. After a syntax error the tree is incomplete
-// and must not be judged further: then syntax_ok is false.
+// The tree of a file in any encoding that YAML allows; mistakes are added to `problems`. After a
+// syntax error the tree is incomplete and must not be judged further: then syntax_ok is false.
 struct yaml_document {
     yaml_node root;
     bool syntax_ok = true;
 };
-[[nodiscard]] yaml_document parse_yaml(const std::string& text, std::vector<problem>& problems);
+[[nodiscard]] yaml_document parse_yaml(const std::string& bytes, std::vector<problem>& problems);
 
 }  // namespace repld::config

@@ -5,14 +5,18 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "core/plain_text.hpp"
+#include "core/strings.hpp"
+#include "core/utf8.hpp"
+
 namespace repld::import {
 namespace {
 
 bool is_blank(char c) {
-    return c == ' ' || c == '\t' || c == '\r' || c == '\f' || c == '\v';
+    return c == ' ' || c == '\t' || c == '\r';
 }
 
-// Bytes above 127 are parts of letters in UTF-8.
+// repmgr takes every byte above 127 for a letter.
 bool is_letter(char c) {
     return std::isalpha(static_cast<unsigned char>(c)) != 0 || c == '_' ||
            static_cast<unsigned char>(c) >= 128;
@@ -34,10 +38,10 @@ std::string_view take_while(std::string_view& text, bool (*accept)(char)) {
 }
 
 std::string shown(std::string_view text) {
-    while (!text.empty() && is_blank(text.back())) text.remove_suffix(1);
+    text = trimmed(text);
     constexpr std::size_t shown_max = 40;
-    return "\"" + std::string(text.substr(0, shown_max)) + (text.size() > shown_max ? "..." : "") +
-           "\"";
+    return fmt::format("\"{}{}\"", valid_utf8(utf8_head(text, shown_max)),
+                       text.size() > shown_max ? "..." : "");
 }
 
 char unescape(std::string_view& rest) {
@@ -102,8 +106,15 @@ conf_line parse_conf_line(std::string_view line) {
         out.problem = fmt::format("found {}, expected a parameter name", shown(line));
         return out;
     }
-    out.key = take_while(line, [](char c) { return is_word(c) || c == '.'; });
-    for (char& c : out.key) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    const auto key = take_while(line, [](char c) { return is_word(c) || c == '.'; });
+    if (std::ranges::any_of(key, [](unsigned char c) { return c >= 128; })) {
+        out.problem = fmt::format(
+            "found \"{}\", expected a parameter name: repmgr takes a byte order mark or no-break "
+            "space as part of the name",
+            escaped(key));
+        return out;
+    }
+    out.key = key;
     skip_blanks(line);
     if (!line.empty() && line.front() == '=') line.remove_prefix(1);
     skip_blanks(line);
@@ -131,6 +142,10 @@ conf_line parse_conf_line(std::string_view line) {
     const auto control = [](char c) { return static_cast<unsigned char>(c) < ' '; };
     if (std::any_of(out.value.begin(), out.value.end(), control)) {
         out.problem = "found a control character in the value, expected plain text";
+        return out;
+    }
+    if (!is_utf8(out.value)) {
+        out.problem = "found a byte that is not UTF-8 in the value, which repld.yaml cannot hold";
         return out;
     }
     skip_blanks(line);

@@ -8,7 +8,7 @@
 namespace repld::import {
 
 struct conf_line {
-    std::string key{};      // in lower case; empty on a line without a setting
+    std::string key{};      // case-sensitive; empty on a line without a setting
     std::string value{};    // without quotes and escapes
     std::string problem{};  // the found and the expected text; empty when the line is right
 };

@@ -93,16 +93,22 @@ result<patroni_conf> patroni_conf::load(const std::filesystem::path& path) {
         });
         std::sort(files.begin(), files.end());
     }
+    std::size_t bytes = 0;
     for (const std::filesystem::path& file : files) {
         const auto text = platform::read_file(file, patroni_bytes_max);
         if (!text) return error{errc::io, text.error().message, text.error().detail};
+        bytes += text->size();
+        if (bytes > patroni_bytes_max)
+            return error{errc::configuration,
+                         fmt::format("the files in \"{}\" exceed {} bytes", path.string(),
+                                     patroni_bytes_max)};
         if (auto added = conf.add(*text, file.string()); !added) return added.error();
     }
     return conf;
 }
 
 result<void> patroni_conf::add(const std::string& text, const std::string& file) {
-    auto parsed = parse_patroni_yaml(text, file);
+    auto parsed = parse_patroni_yaml(text, file, expanded_bytes_);
     if (!parsed) return parsed.error();
     patch(root_, std::move(*parsed));
     return {};

@@ -69,6 +69,7 @@ private:
 
     std::filesystem::path path_;
     patroni_value root_;
+    std::size_t expanded_bytes_ = 0;
 };
 
 // The slot that Patroni keeps for a member. Pure.

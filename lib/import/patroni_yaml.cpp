@@ -9,6 +9,8 @@
 #include <cstdlib>
 #include <set>
 
+#include "core/utf8.hpp"
+
 namespace repld::import {
 namespace {
 
@@ -40,13 +42,15 @@ void resolve_scalar(const YAML::Node& node, patroni_value& value) {
 
 class yaml_expander {
 public:
-    explicit yaml_expander(std::string file) : file_(std::move(file)) {}
+    yaml_expander(std::string file, std::size_t& bytes) : file_(std::move(file)), bytes_(bytes) {}
 
     patroni_value expand(const YAML::Node& node, const std::string& key, int depth) {
         bytes_ += bytes_per_value + key.size() + node.Scalar().size();
         if (bytes_ > expanded_bytes_max || depth > yaml_depth_max)
             throw YAML::ParserException(
                 node.Mark(), "the values expand to more than 4 MB, or are nested too deeply");
+        if (!is_utf8(key) || !is_utf8(node.Scalar()))
+            throw YAML::ParserException(node.Mark(), "found a byte that is not UTF-8");
         patroni_value value{.entry = {key, "", file_, node.Mark().line + 1}};
         if (node.IsNull()) return value;
         value.is = node.IsMap() ? patroni_value::kind::mapping : patroni_value::kind::scalar;
@@ -91,16 +95,16 @@ private:
     }
 
     std::string file_;
-    std::size_t bytes_ = 0;
+    std::size_t& bytes_;
 };
 
 }  // namespace
 
-result<patroni_value> parse_patroni_yaml(const std::string& text, const std::string& file) {
+result<patroni_value> parse_patroni_yaml(const std::string& text, const std::string& file, std::size_t& expanded_bytes) {
     try {
         const YAML::Node root = YAML::Load(text);
         if (!root.IsMap()) throw YAML::ParserException(root.Mark(), "expected keys and values");
-        return yaml_expander(file).expand(root, "", 0);
+        return yaml_expander(file, expanded_bytes).expand(root, "", 0);
     } catch (const YAML::Exception& e) {
         return error{errc::configuration, "could not parse Patroni's configuration",
                      fmt::format("{}:{}: {}", file, std::max(e.mark.line, 0) + 1, e.msg)};

@@ -1,17 +1,18 @@
 #include "import/repmgr_conf.hpp"
 
 #include <algorithm>
-#include <cctype>
 #include <cerrno>
 #include <charconv>
 #include <cstring>
 #include <fstream>
 #include <iterator>
+#include <set>
 #include <system_error>
 
 #include <spdlog/fmt/fmt.h>
 
-#include "config/typed_text.hpp"
+#include "core/strings.hpp"
+#include "core/utf8.hpp"
 #include "import/conf_line.hpp"
 #include "logging/redact.hpp"
 
@@ -21,6 +22,7 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr std::size_t problems_max = 50;
+constexpr std::size_t key_shown_max = 200;
 // A file that includes itself several times would be read billions of times within depth_max.
 constexpr std::size_t includes_max = 1000;
 
@@ -28,6 +30,8 @@ struct reading {
     std::vector<conf_entry> entries{};
     std::vector<std::string> problems{};
     std::size_t includes = 0;
+    std::size_t bytes = 0;
+    bool over_limit = false;  // nothing more is read
 };
 
 void add(reading& to, std::string problem) {
@@ -43,32 +47,33 @@ result<std::string> content_of(const fs::path& file) {
     if (!fs::is_regular_file(status))
         return error{errc::configuration,
                      fmt::format("\"{}\" is not a regular file", file.string())};
-    if (fs::file_size(file, ec) > repmgr_conf::file_size_max || ec)
+    if (fs::file_size(file, ec) > repmgr_conf::size_max || ec)
         return error{errc::configuration,
                      fmt::format("configuration file \"{}\" is too large", file.string()),
-                     fmt::format("The maximum size is {} bytes.", repmgr_conf::file_size_max)};
+                     fmt::format("The maximum size is {} bytes.", repmgr_conf::size_max)};
     std::ifstream in(file, std::ios::binary);
     std::string text((std::istreambuf_iterator<char>(in)), std::istreambuf_iterator<char>());
     if (!in.good() && !in.eof())
         return error{errc::io, fmt::format("could not read \"{}\"", file.string()),
                      std::strerror(errno) + std::string(".")};
-    text = config::plain_text(text);
     if (text.find('\0') != std::string::npos)
-        return error{errc::configuration, fmt::format("\"{}\" is not a text file", file.string())};
+        return error{errc::configuration, fmt::format("\"{}\" is not a text file", file.string()),
+                     "It contains NUL bytes, as UTF-16 does. repmgr cannot read it either."};
     return text;
 }
 
 void read_text(const std::string& text, const fs::path& file, int depth, reading& to);
 
+void stop_at_limit(const conf_entry& at, std::string_view text, reading& to) {
+    // It comes first, because the list of problems may be full.
+    to.problems.insert(to.problems.begin(), complaint(at, text));
+    to.over_limit = true;
+}
+
 void include_file(const conf_entry& at, const fs::path& file, int depth, reading& to) {
-    if (++to.includes > includes_max) {
-        // It comes first, because the list of problems may be full.
-        if (to.includes == includes_max + 1)
-            to.problems.insert(
-                to.problems.begin(),
-                complaint(at, fmt::format("more than {} files are included", includes_max)));
-        return;
-    }
+    if (to.over_limit) return;
+    if (++to.includes > includes_max)
+        return stop_at_limit(at, fmt::format("more than {} files are included", includes_max), to);
     if (depth >= repmgr_conf::depth_max) {
         add(to, complaint(at, fmt::format("includes are nested more than {} deep",
                                           repmgr_conf::depth_max)));
@@ -80,6 +85,10 @@ void include_file(const conf_entry& at, const fs::path& file, int depth, reading
                                   (text.error().detail.empty() ? "" : ". " + text.error().detail)));
         return;
     }
+    to.bytes += text->size();
+    if (to.bytes > repmgr_conf::size_max)
+        return stop_at_limit(
+            at, fmt::format("the file and its includes exceed {} bytes", repmgr_conf::size_max), to);
     read_text(*text, file, depth + 1, to);
 }
 
@@ -102,8 +111,9 @@ void include_folder(const conf_entry& at, const fs::path& folder, int depth, rea
 }
 
 void take(conf_entry entry, const fs::path& file, int depth, reading& to) {
-    const bool optional = entry.key == "include_if_exists";
-    if (entry.key != "include" && entry.key != "include_dir" && !optional) {
+    const std::string directive = to_lower(entry.key);
+    const bool optional = directive == "include_if_exists";
+    if (directive != "include" && directive != "include_dir" && !optional) {
         to.entries.push_back(std::move(entry));
         return;
     }
@@ -114,7 +124,7 @@ void take(conf_entry entry, const fs::path& file, int depth, reading& to) {
     const fs::path path = file.parent_path() / entry.value;
     std::error_code ec;
     if (optional && !fs::exists(path, ec)) return;
-    if (entry.key == "include_dir")
+    if (directive == "include_dir")
         include_folder(entry, path, depth, to);
     else
         include_file(entry, path, depth, to);
@@ -122,7 +132,7 @@ void take(conf_entry entry, const fs::path& file, int depth, reading& to) {
 
 void read_text(const std::string& text, const fs::path& file, int depth, reading& to) {
     std::string_view rest = text;
-    for (int line = 1; !rest.empty(); ++line) {
+    for (int line = 1; !rest.empty() && !to.over_limit; ++line) {
         const std::size_t end = std::min(rest.find('\n'), rest.size());
         const auto parsed = parse_conf_line(rest.substr(0, end));
         rest.remove_prefix(std::min(end + 1, rest.size()));
@@ -143,11 +153,6 @@ bool is_of_repmgr_3(const std::vector<conf_entry>& entries) {
     return has("node") && !has("node_id");
 }
 
-std::string lower(std::string text) {
-    for (char& c : text) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
-    return text;
-}
-
 error wrong(const conf_entry& at, const std::string& expected) {
     return {errc::configuration, fmt::format("invalid value in \"{}\"", at.file),
             complaint(at, fmt::format("found \"{}\", expected {}", at.value, expected))};
@@ -161,7 +166,7 @@ bool repmgr_conf::of_version_3() const {
 
 std::string complaint(const conf_entry& at, std::string_view text) {
     std::string all = at.file + ":" + std::to_string(at.line) + ": ";
-    if (!at.key.empty()) all += at.key + ": ";
+    if (!at.key.empty()) all += utf8_head(at.key, key_shown_max) + ": ";
     // The message repeats the line, which may have a connection string.
     return all + logging::redact(text);
 }
@@ -173,7 +178,7 @@ result<repmgr_conf> repmgr_conf::load(const fs::path& file) {
 }
 
 result<repmgr_conf> repmgr_conf::parse(const std::string& text, const fs::path& file) {
-    reading read;
+    reading read{.bytes = text.size()};
     read_text(text, file, 0, read);
     if (!read.problems.empty()) {
         std::string detail;
@@ -189,8 +194,10 @@ result<repmgr_conf> repmgr_conf::parse(const std::string& text, const fs::path& 
 
 std::vector<conf_entry> repmgr_conf::entries() const {
     std::vector<conf_entry> list;
-    for (const auto& entry : all_)
-        if (find(entry.key) == &entry) list.push_back(entry);
+    std::set<std::string_view> seen;
+    for (auto entry = all_.rbegin(); entry != all_.rend(); ++entry)
+        if (seen.insert(entry->key).second) list.push_back(*entry);
+    std::reverse(list.begin(), list.end());
     return list;
 }
 
@@ -220,7 +227,7 @@ result<std::optional<long long>> repmgr_conf::integer(std::string_view key, long
 result<std::optional<bool>> repmgr_conf::boolean(std::string_view key) const {
     const auto* entry = find(key);
     if (entry == nullptr) return std::optional<bool>();
-    const std::string word = lower(entry->value);
+    const std::string word = to_lower(entry->value);
     for (const char* yes : {"true", "t", "yes", "y", "on", "1"})
         if (word == yes) return std::optional(true);
     for (const char* no : {"false", "f", "no", "n", "off", "0"})

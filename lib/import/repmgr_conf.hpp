@@ -1,6 +1,7 @@
 // repmgr.conf as a list of settings that know where they stand. The syntax is the one of repmgr 5,
 // which is postgresql.conf's: "key = value" with an optional "=", strings in single quotes, "#"
 // comments, include, include_if_exists and include_dir. Of a key that comes twice the last counts.
+// As in repmgr, the file is bytes in no particular encoding, and names are case-sensitive.
 #pragma once
 
 #include <cstddef>
@@ -15,7 +16,7 @@
 namespace repld::import {
 
 struct conf_entry {
-    std::string key{};  // in lower case
+    std::string key{};
     std::string value{};
     std::string file{};
     int line = 1;  // counted from 1
@@ -30,8 +31,8 @@ inline constexpr const char* of_repmgr_3 =
 
 class repmgr_conf {
 public:
-    // Larger files are refused unread, deeper inclusions too.
-    static constexpr std::size_t file_size_max = 1024 * 1024;
+    // Of a file together with all that it includes.
+    static constexpr std::size_t size_max = 1024 * 1024;
     static constexpr int depth_max = 10;
 
     // Reads a file and its includes. Errors: io (the file cannot be read), configuration (DETAIL:

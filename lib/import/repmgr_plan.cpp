@@ -107,6 +107,7 @@ std::vector<option_report> report_options(const repmgr_conf& conf,
     std::vector<std::string_view> known;
     for (const auto& row : repmgr_options()) known.push_back(row.key);
     std::vector<option_report> list;
+    std::size_t unknown = 0;
     for (auto& entry : conf.entries()) {
         const auto* row = find_option(entry.key);
         if (row != nullptr) {
@@ -114,11 +115,15 @@ std::vector<option_report> report_options(const repmgr_conf& conf,
                 {std::move(entry), row->becomes, std::string(row->to), std::string(row->text)});
             continue;
         }
-        const auto near = config::nearest(entry.key, known);
+        if (++unknown > config::problems_max) continue;
+        const auto near = config::nearest(to_lower(entry.key), known);
         warnings.push_back(complaint(
             entry, "repmgr has no such parameter" +
                        (near.empty() ? "" : fmt::format("; did you mean \"{}\"?", near))));
     }
+    if (unknown > config::problems_max)
+        warnings.push_back(fmt::format("{}: {} more parameters are unknown to repmgr", conf.file(),
+                                       unknown - config::problems_max));
     return list;
 }
 

@@ -15,6 +15,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "core/hex.hpp"
+#include "core/utf8.hpp"
 #include "logging/line_sink.hpp"
 
 namespace repld::logging {
@@ -107,7 +108,7 @@ std::unique_ptr<spdlog::formatter> line_formatter(format f, int descriptor) {
 
 std::string shown(std::string_view text) {
     if (text.size() <= logger::text_max) return redact(text);
-    return fmt::format("{} ... (truncated, {} bytes)", redact(text.substr(0, logger::text_max)),
+    return fmt::format("{} ... (truncated, {} bytes)", redact(utf8_head(text, logger::text_max)),
                        text.size());
 }
 

@@ -1,10 +1,12 @@
-// Cuts a stream of bytes into lines, for progress output that ends its lines with \r.
+// Cuts a stream of bytes into lines of valid UTF-8, for progress output that ends its lines with \r.
 #pragma once
 
 #include <cstddef>
 #include <functional>
 #include <string>
 #include <string_view>
+
+#include "core/utf8.hpp"
 
 namespace repld::process {
 
@@ -30,7 +32,7 @@ public:
     // Passes on the collected text as a line, if there is any.
     void flush() {
         if (line_.empty()) return;
-        on_line_(line_);
+        on_line_(valid_utf8(line_));
         line_.clear();
     }
 

@@ -12,6 +12,7 @@
 #include <initializer_list>
 #include <memory>
 
+#include "core/utf8.hpp"
 #include "platform/os_error.hpp"
 #include "process/child.hpp"
 #include "process/line_splitter.hpp"
@@ -111,7 +112,7 @@ public:
             child_.abandon();
         }
         trim(output_limit_);
-        outcome.output = std::move(tail_);
+        outcome.output = valid_utf8(tail_);
         stop();
         return outcome;
     }
@@ -232,8 +233,7 @@ struct stop_at_exit {
 // The last lines of the output, as the detail of a message.
 std::string last_lines(const std::string& output) {
     constexpr std::size_t bytes_max = 1000;
-    std::string text =
-        output.size() > bytes_max ? output.substr(output.size() - bytes_max) : output;
+    std::string text = utf8_tail(output, bytes_max);
     while (!text.empty() && (text.back() == '\n' || text.back() == '\r')) text.pop_back();
     return text;
 }

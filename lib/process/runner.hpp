@@ -54,7 +54,7 @@ struct command_outcome {
     int exit_code = 0;  // valid when signal == 0
     int signal = 0;     // that ended the child; 0: it exited
     bool timed_out = false;
-    std::string output{};
+    std::string output{};    // made valid UTF-8, like the lines for on_line
     duration stalled_for{};  // the limit, if it passed without progress
 
     [[nodiscard]] bool succeeded() const noexcept {

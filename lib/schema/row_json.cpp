@@ -9,6 +9,7 @@
 #include <nlohmann/json.hpp>
 #include <string_view>
 
+#include "core/utf8.hpp"
 #include "platform/time_text.hpp"
 #include "postgres/client/conninfo.hpp"
 
@@ -23,7 +24,7 @@ constexpr std::size_t evidence_bytes_max = std::size_t{16} * 1024;
 constexpr std::size_t nesting_max = 32;
 
 std::string fit_text(std::string_view text, std::size_t bytes_max = text_bytes_max) {
-    std::string fit(text.substr(0, bytes_max));
+    std::string fit = utf8_head(text, bytes_max);
     std::replace(fit.begin(), fit.end(), '\0', '?');
     return fit;
 }

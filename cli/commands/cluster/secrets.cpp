@@ -8,7 +8,7 @@
 
 #include "api/secrets.hpp"
 #include "commands/commands.hpp"
-#include "config/typed_text.hpp"
+#include "core/utf8.hpp"
 #include "output/outcome_view.hpp"
 #include "output/text.hpp"
 #include "platform/files.hpp"
@@ -78,8 +78,7 @@ result<std::string> read_password(const password_options& options) {
     } else {
         std::getline(std::cin, text);
     }
-    text = config::decoded_text(text);  // Windows editors save UTF-16 or a byte order mark
-    text = text.substr(0, text.find('\n'));
+    text = std::string(without_bom(text.substr(0, text.find('\n'))));
     if (text.ends_with('\r')) text.pop_back();
     if (text.empty())
         return error{errc::usage,
@@ -87,9 +86,7 @@ result<std::string> read_password(const password_options& options) {
                      {},
                      "Supply the password with --file or on standard input, or use --generate."};
     // The request is JSON, which would replace such bytes and so set another password.
-    const json value = text;
-    if (value.dump(-1, ' ', false, json::error_handler_t::ignore) !=
-        value.dump(-1, ' ', false, json::error_handler_t::replace))
+    if (!is_utf8(text) || text.find('\0') != std::string::npos)
         return error{errc::usage, "the password is not valid UTF-8", {}, "Save the file as UTF-8."};
     return text;
 }

@@ -7,7 +7,7 @@
 
 #include "api/join.hpp"
 #include "commands/commands.hpp"
-#include "config/typed_text.hpp"
+#include "core/strings.hpp"
 #include "if_needed.hpp"
 #include "output/text.hpp"
 #include "platform/files.hpp"
@@ -46,7 +46,7 @@ void show_joined_csv(const session& s, const api::join_response& joined) {
     s.out.print(rows);
 }
 
-// Empty if none was given. Spaces, line breaks and quotes come from pasting.
+// Empty if none was given. A token is visible ASCII without quotes; the rest comes from pasting.
 result<std::string> read_token(const join_options& options) {
     constexpr std::size_t token_file_max = 4096;
     if (options.typed_token.empty() && options.token_file.empty()) return std::string();
@@ -58,10 +58,7 @@ result<std::string> read_token(const join_options& options) {
         if (!read) return read.error();
         text = std::move(*read);
     }
-    text = config::plain_text(text);
-    std::erase_if(text, [](char c) {
-        return std::string_view(" \t\n'\"").find(c) != std::string_view::npos;
-    });
+    std::erase_if(text, [](unsigned char c) { return c <= ' ' || c > '~' || c == '\'' || c == '"'; });
     if (text.empty())
         return error{errc::usage,
                      "the join token is empty",
@@ -72,7 +69,7 @@ result<std::string> read_token(const join_options& options) {
 
 template <class Request>
 exit_code run_join(session& s, const join_options& options) {
-    const auto address = parse_address(config::trimmed_text(options.address));
+    const auto address = parse_address(std::string(trimmed(options.address)));
     if (!address) return usage_error(s, address.error());
     const auto token = read_token(options);
     // A member needs no token, and its token file may be gone.

@@ -164,7 +164,7 @@ result<void> add_line(std::string_view line, std::vector<backup>& found) {
     const auto label = blank == std::string_view::npos ? blank : line.find_first_not_of(' ', blank);
     if (!whole || label == std::string_view::npos)
         return error{errc::io, "could not parse the list of backups",
-                     fmt::format("Invalid line: \"{}\".", std::string(line.substr(0, 200))),
+                     fmt::format("Invalid line: \"{}\".", utf8_head(line, 200)),
                      "Each line must contain the backup's end time in seconds since 1970, a space, "
                      "and the label for %b."};
     backup b;

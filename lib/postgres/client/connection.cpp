@@ -21,6 +21,7 @@
 #include "async/delay.hpp"
 #include "async/disk_worker.hpp"
 #include "async/readiness.hpp"
+#include "core/utf8.hpp"
 #include "logging/redact.hpp"
 #include "platform/os_error.hpp"
 #include "platform/signals_blocked.hpp"
@@ -131,7 +132,7 @@ std::string place(const conninfo& c) {
 
 void keep_notice(void* owner, const PGresult* r) {
     const char* text = PQresultErrorField(r, PG_DIAG_MESSAGE_PRIMARY);
-    if (text != nullptr) static_cast<connection_state*>(owner)->add_notice(logging::redact(text));
+    if (text != nullptr) static_cast<connection_state*>(owner)->add_notice(logging::redact(valid_utf8(text)));
 }
 
 error time_error(const std::string& what) {

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <cctype>
 
+#include "core/strings.hpp"
+#include "core/utf8.hpp"
 #include "logging/redact.hpp"
 #include "postgres/client/causes.hpp"
 #include "postgres/client/connection.hpp"
@@ -21,13 +23,6 @@ bool looks_like_sqlstate(std::string_view text) {
            });
 }
 
-std::string one_text(std::string_view text) {
-    while (!text.empty() && std::isspace(static_cast<unsigned char>(text.back())) != 0) {
-        text.remove_suffix(1);
-    }
-    return std::string(text);
-}
-
 void add_sqlstate(error& e, std::string_view sqlstate) {
     if (sqlstate.empty()) return;
     if (!e.detail.empty()) e.detail += " ";
@@ -37,7 +32,7 @@ void add_sqlstate(error& e, std::string_view sqlstate) {
 
 std::string field(const PGresult* r, int code) {
     const char* text = PQresultErrorField(r, code);
-    return text != nullptr ? text : "";
+    return valid_utf8(text != nullptr ? text : "");
 }
 
 // "... FATAL:  53300: sorry, ..." becomes "... FATAL:  sorry, ...". Returns the last such SQLSTATE,
@@ -63,7 +58,7 @@ std::string take_sqlstate(std::string& text) {
         }
         kept += line + "\n";
     }
-    text = one_text(kept);
+    text = trimmed(kept);
     return sqlstate;
 }
 
@@ -120,7 +115,8 @@ error result_error(const PGresult* r) {
 }
 
 error connect_error(const char* libpq_text, const std::string& where, bool wants_password) {
-    std::string text = libpq_text != nullptr ? libpq_text : "";
+    // Until the login is complete, the server writes in the encoding of its own locale.
+    std::string text = valid_utf8(libpq_text != nullptr ? libpq_text : "");
     std::string sqlstate = take_sqlstate(text);
     // libpq gives up by itself then, before the server could refuse.
     if (sqlstate.empty() && wants_password) sqlstate = state_no_password;
@@ -137,7 +133,7 @@ error broken_error(const char* libpq_text) {
     error e;
     e.code = errc::unreachable;
     e.message = "connection to PostgreSQL was lost";
-    e.detail = logging::redact(one_text(libpq_text != nullptr ? libpq_text : ""));
+    e.detail = logging::redact(valid_utf8(trimmed(libpq_text != nullptr ? libpq_text : "")));
     return e;
 }
 

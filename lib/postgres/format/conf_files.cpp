@@ -18,6 +18,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
+// Of a file together with all that it includes.
 constexpr std::size_t conf_bytes_max = 4 * 1024 * 1024;
 // PostgreSQL's own limit.
 constexpr int depth_max = 10;
@@ -31,7 +32,7 @@ fs::path beside(const fs::path& file, const std::string& named) {
 
 enum class missing_file { is_error, is_empty };
 
-void scan_into(conf_contents& found, const fs::path& file, missing_file missing, int depth) {
+void scan_into(conf_contents& found, const fs::path& file, missing_file missing, int depth, std::size_t& bytes) {
     // Stops for good: a file that includes itself n times would be read n^10 times.
     if (found.failure && found.failure->code == errc::corrupt) return;
     if (depth > depth_max) {
@@ -41,6 +42,15 @@ void scan_into(conf_contents& found, const fs::path& file, missing_file missing,
     }
     found.paths.push_back(file);
     const auto text = platform::read_file(file, conf_bytes_max);
+    // The name counts too, so that empty files are not free.
+    bytes += file.native().size() + (text ? text->size() : 0);
+    if (bytes > conf_bytes_max) {
+        found.failure = error{errc::corrupt,
+                              fmt::format(R"("{}" and its includes exceed {} bytes)",
+                                          found.paths.front().string(), conf_bytes_max),
+                              fmt::format(R"(The last file read is "{}".)", file.string())};
+        return;
+    }
     if (!text) {
         const bool optional =
             missing == missing_file::is_empty && text.error().code == errc::refused;
@@ -49,13 +59,13 @@ void scan_into(conf_contents& found, const fs::path& file, missing_file missing,
     }
     for (auto& [name, value] : parse_settings(*text)) {
         if (name == "include") {
-            scan_into(found, beside(file, value), missing_file::is_error, depth + 1);
+            scan_into(found, beside(file, value), missing_file::is_error, depth + 1, bytes);
         } else if (name == "include_if_exists") {
-            scan_into(found, beside(file, value), missing_file::is_empty, depth + 1);
+            scan_into(found, beside(file, value), missing_file::is_empty, depth + 1, bytes);
         } else if (name == "include_dir") {
             found.paths.push_back(beside(file, value));
             for (const fs::path& each : included_files(beside(file, value)))
-                scan_into(found, each, missing_file::is_empty, depth + 1);
+                scan_into(found, each, missing_file::is_empty, depth + 1, bytes);
         } else {
             found.values[name] = std::move(value);
         }
@@ -153,7 +163,8 @@ std::vector<fs::path> included_files(const fs::path& directory) {
 
 conf_contents scan_conf(const fs::path& file) {
     conf_contents found;
-    scan_into(found, file, missing_file::is_error, 0);
+    std::size_t bytes = 0;
+    scan_into(found, file, missing_file::is_error, 0, bytes);
     return found;
 }
 

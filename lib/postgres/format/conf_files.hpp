@@ -26,7 +26,7 @@ struct conf_contents {
     const std::filesystem::path& directory);
 
 // The last value that the file and its includes give to each of these names. A name that is set
-// nowhere is left out. Errors: io, corrupt (files include each other).
+// nowhere is left out. Errors: io, corrupt (files include each other, or are too large together).
 [[nodiscard]] result<std::map<std::string, std::string>> read_conf(
     const std::filesystem::path& file, const std::vector<std::string>& names);
 

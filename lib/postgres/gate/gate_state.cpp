@@ -7,6 +7,7 @@
 #include <fstream>
 #include <map>
 
+#include "core/utf8.hpp"
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
 #include "platform/parse_number.hpp"
@@ -137,6 +138,7 @@ fetch_record read_fetch_record(const fs::path& data, fetch_kind kind) {
     if (!text) return record;
     gate_file_reader reader(*text);
     record_fields(reader, record);
+    record.output = valid_utf8(record.output);
     return record;
 }
 

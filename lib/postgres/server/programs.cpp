@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <fstream>
 
+#include "core/utf8.hpp"
 #include "logging/redact.hpp"
 
 namespace repld::postgres {
@@ -37,7 +38,7 @@ std::string file_tail(const std::filesystem::path& file, std::size_t bytes) {
     std::string text(bytes, '\0');
     in.read(text.data(), static_cast<std::streamsize>(bytes));
     text.resize(static_cast<std::size_t>(in.gcount()));
-    return text;
+    return valid_utf8(text);
 }
 
 }  // namespace repld::postgres

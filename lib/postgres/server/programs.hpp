@@ -20,7 +20,8 @@ task<result<std::string>> program_output(process::command what, std::string purp
                                          duration limit);
 task<result<void>> run_program(process::command what, std::string purpose, duration limit);
 
-// At most that many bytes from the end of a file; empty if it cannot be read. Blocks on the disk.
+// At most that many bytes from the end of a log, made valid UTF-8; empty if it cannot be read.
+// Blocks on the disk.
 [[nodiscard]] std::string file_tail(const std::filesystem::path& file, std::size_t bytes);
 
 }  // namespace repld::postgres

@@ -8,6 +8,7 @@
 #include <optional>
 #include <sstream>
 
+#include "core/utf8.hpp"
 #include "logging/redact.hpp"
 #include "platform/files.hpp"
 #include "postgres/format/conf_files.hpp"
@@ -42,7 +43,7 @@ std::string read_log(const log_position& end, const log_position& since, std::si
     file.seekg(static_cast<std::streamoff>(from));
     file.read(text.data(), static_cast<std::streamsize>(text.size()));
     text.resize(static_cast<std::size_t>(file.gcount()));
-    return text;
+    return valid_utf8(text);
 }
 
 bool names_source_line(std::string_view line) {
@@ -114,8 +115,8 @@ std::string last_log_message(const server_settings& settings,
         if (const auto at = text.rfind(beginning); at != std::string::npos)
             last = std::max(last.value_or(0), at);
     if (!last) return {};
-    const auto length = std::min(text.find('\n', *last) - *last, log_message_bytes_max);
-    return logging::redact(text.substr(*last, length));
+    const std::string line = text.substr(*last, text.find('\n', *last) - *last);
+    return logging::redact(utf8_head(line, log_message_bytes_max));
 }
 
 }  // namespace repld::postgres

@@ -9,6 +9,8 @@
 #include <system_error>
 #include <utility>
 
+#include "core/strings.hpp"
+#include "core/utf8.hpp"
 #include "platform/os_error.hpp"
 #include "postgres/server/programs.hpp"
 #include "postgres/upgrade/upgrade_run.hpp"
@@ -28,10 +30,7 @@ bool has_text(std::string_view text, std::string_view part) {
 }
 
 std::string on_one_line(std::string_view text) {
-    std::istringstream words{std::string(text)};
-    std::string line;
-    for (std::string word; words >> word;) line += (line.empty() ? "" : " ") + word;
-    return line;
+    return fmt::to_string(fmt::join(split_words(text), " "));
 }
 
 void replace_each(std::string& text, const std::string& from, const std::string& to) {
@@ -81,7 +80,7 @@ std::string last_logged_error(std::string_view log) {
     for (const std::string_view mark : {"ERROR:", "FATAL:", "error:"}) {
         const auto at = log.rfind(mark);
         if (at == std::string_view::npos) continue;
-        const std::string_view rest = log.substr(at, cause_bytes_max);
+        const std::string rest = utf8_head(log.substr(at), cause_bytes_max);
         return on_one_line(rest.substr(0, rest.find("\n\n")));
     }
     return {};
@@ -112,7 +111,7 @@ result<pg_upgrade_report> keep_upgrade_logs(const fs::path& new_data, const fs::
             if (named && report.cause.empty())
                 report.cause = name.ends_with(".log")
                                    ? last_logged_error(text)
-                                   : on_one_line(text.substr(0, cause_bytes_max));
+                                   : on_one_line(utf8_head(text, cause_bytes_max));
         }
         fs::remove(file, failed);
     }

@@ -10,7 +10,6 @@
 #include <vector>
 
 #include "core/quoting.hpp"
-#include "core/utf8.hpp"
 #include "logging/redact.hpp"
 #include "platform/files.hpp"
 #include "postgres/client/conninfo.hpp"
