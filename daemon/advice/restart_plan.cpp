@@ -10,6 +10,7 @@
 #include "advice/preconditions.hpp"
 #include "api/codec.hpp"
 #include "api/names.hpp"
+#include "api/stored.hpp"
 
 namespace repld {
 
@@ -17,7 +18,15 @@ namespace {
 
 using finding_verdict = api::finding::verdict;
 
-constexpr int restart_journal_version = 1;
+struct stored_restart {
+    restart_journal journal{};
+
+    void fields(auto& field) {
+        api::format_field(field, "version", 1);
+        journal.fields(field);
+    }
+};
+
 
 // A standby needs at least the values of the primary whose WAL it replays
 // (CheckRequiredParameterValues() in xlog.c).
@@ -198,16 +207,13 @@ std::string why_not_restartable(const member& standby, const restart_node& node)
 }
 
 std::string encode(const restart_journal& journal) {
-    json body = api::encode(journal);
-    body["version"] = restart_journal_version;
-    return body.dump(-1, ' ', false, json::error_handler_t::replace) + "\n";
+    return api::encode(stored_restart{journal}).dump(-1, ' ', false, json::error_handler_t::replace) + "\n";
 }
 
 result<restart_journal> decode_restart_journal(const std::string& text) {
-    json body = json::parse(text, nullptr, false);
-    auto journal = api::decode<restart_journal>(body, api::strictness::strict);
-    if (journal && body["version"] == restart_journal_version) return journal;
-    return error{errc::corrupt, "could not parse the journal of a rolling restart"};
+    auto stored = api::decode_stored<stored_restart>(text, "could not parse the journal of a rolling restart");
+    if (!stored) return stored.error();
+    return std::move(stored->journal);
 }
 
 }  // namespace repld

@@ -1,7 +1,8 @@
 #include "poolers/pooler_record.hpp"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
+
+#include "api/stored.hpp"
 
 namespace repld {
 
@@ -30,24 +31,16 @@ bool pooler_record::has(const std::string& console, const std::string& name) con
 }
 
 std::string encode(const pooler_record& record) {
-    nlohmann::json held = nlohmann::json::array();
-    for (const held_databases& h : record.held)
-        held.push_back({{"console", h.console}, {"databases", h.names}});
-    return nlohmann::json{{"operation", record.operation}, {"held", std::move(held)}}.dump() + "\n";
+    return api::encode(record).dump() + "\n";
 }
 
 result<pooler_record> decode_pooler_record(std::string_view text) {
-    try {
-        const auto body = nlohmann::json::parse(text);
-        pooler_record record;
-        record.operation = body.at("operation").get<nonce>();
-        for (const auto& h : body.at("held"))
-            record.add({h.at("console").get<std::string>(),
-                        h.at("databases").get<std::vector<std::string>>()});
-        return record;
-    } catch (const nlohmann::json::exception& e) {
-        return error{errc::corrupt, "could not parse the list of paused poolers", e.what()};
-    }
+    const auto stored =
+        api::decode_stored<pooler_record>(text, "could not parse the list of paused poolers");
+    if (!stored) return stored.error();
+    pooler_record record{stored->operation, {}};
+    for (const held_databases& each : stored->held) record.add(each);
+    return record;
 }
 
 bool may_release(const release_view& v) {

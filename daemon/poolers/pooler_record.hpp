@@ -17,6 +17,11 @@ struct held_databases {
     std::string console;
     std::vector<std::string> names;
     bool operator==(const held_databases&) const = default;
+
+    void fields(auto& field) {
+        field.required("console", console);
+        field.required("databases", names);
+    }
 };
 
 struct pooler_record {
@@ -26,6 +31,11 @@ struct pooler_record {
     void add(const held_databases& more);
     [[nodiscard]] bool names(const std::string& console) const;
     [[nodiscard]] bool has(const std::string& console, const std::string& name) const;
+
+    void fields(auto& field) {
+        field.required("operation", operation);
+        field.required("held", held);
+    }
 };
 
 [[nodiscard]] std::string encode(const pooler_record& record);

@@ -5,10 +5,9 @@
 #include <string_view>
 #include <utility>
 
-#include <nlohmann/json.hpp>
-
 #include <spdlog/fmt/fmt.h>
 
+#include "api/stored.hpp"
 #include "config/endpoint.hpp"
 #include "platform/files.hpp"
 
@@ -47,23 +46,25 @@ result<void> write_if_changed(const std::filesystem::path& path, const std::stri
     return platform::write_file_durably(path, text, 0600);
 }
 
+struct stored_met_certificate {
+    node_id node = 0;
+    net::met_certificate shown{};
+
+    void fields(auto& field) {
+        field.required("node", node);
+        field.required("sha256", shown.fingerprint);
+        field("begin", shown.begin);
+    }
+};
+
 // A file that is missing or damaged knows nobody: then the end of each certificate counts.
 std::map<node_id, net::met_certificate> load_met(const std::filesystem::path& state_directory) {
     std::map<node_id, net::met_certificate> met;
     const auto text =
         platform::read_file(state_directory / met_certificates_name, met_certificates_max);
     if (!text) return met;
-    const auto list = nlohmann::json::parse(*text, nullptr, false);
-    if (!list.is_array()) return met;
-    for (const auto& one : list) {
-        if (!one.is_object() || !one.contains("node") || !one["node"].is_number_unsigned() ||
-            !one.contains("sha256") || !one["sha256"].is_string())
-            continue;
-        net::met_certificate& kept = met[one["node"].get<node_id>()];
-        kept.fingerprint = one["sha256"].get<std::string>();
-        if (one.contains("begin") && one["begin"].is_number_integer())
-            kept.begin = one["begin"].get<std::int64_t>();
-    }
+    if (const auto list = api::decode_stored<std::vector<stored_met_certificate>>(*text, ""))
+        for (const auto& [node, shown] : *list) met[node] = shown;
     return met;
 }
 
@@ -124,10 +125,10 @@ result<net::own_certificate_ptr> load_kept_certificate(const config::host_config
 }
 
 std::string encode_met(const std::map<node_id, net::met_certificate>& met) {
-    auto list = nlohmann::json::array();
-    for (const auto& [node, shown] : met)
-        list.push_back({{"node", node}, {"sha256", shown.fingerprint}, {"begin", shown.begin}});
-    return list.dump() + "\n";
+    std::vector<stored_met_certificate> list;
+    list.reserve(met.size());
+    for (const auto& [node, shown] : met) list.push_back({node, shown});
+    return api::encode(list).dump() + "\n";
 }
 
 net::own_certificate_ptr with_met(const net::own_certificate_ptr& own, node_id member,

@@ -11,5 +11,5 @@ list(JOIN file_sources "|" file_pattern)
 repld_library(repld_postgres EXCLUDE "^(${file_pattern})$" UNITS server)
 target_link_libraries(repld_postgres
   PUBLIC repld_pgfiles repld_core repld_async repld_process repld_options
-  PRIVATE repld_operation repld_platform repld_logging nlohmann_json::nlohmann_json OpenSSL::Crypto PostgreSQL::PostgreSQL Threads::Threads)
+  PRIVATE repld_api repld_operation repld_platform repld_logging nlohmann_json::nlohmann_json OpenSSL::Crypto PostgreSQL::PostgreSQL Threads::Threads)
 target_precompile_headers(repld_postgres PRIVATE [["async/asio.hpp"]] <filesystem> <spdlog/fmt/fmt.h>)

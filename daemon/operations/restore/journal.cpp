@@ -1,109 +1,92 @@
 #include "operations/restore/journal.hpp"
 
-#include <spdlog/fmt/fmt.h>
-
 #include <algorithm>
 #include <array>
-#include <nlohmann/json.hpp>
 #include <utility>
+
+#include "api/stored.hpp"
 
 namespace repld {
 
 namespace {
 
-// The names of operation::phase in the file.
-constexpr std::array phase_names{"beside", "replacing", "serving", "following"};
-
-// Journals of earlier versions have none.
-std::vector<linked_dir> linked_in(const nlohmann::json& body) {
-    std::vector<linked_dir> found;
-    if (!body.contains("linked")) return found;
-    for (const nlohmann::json& each : body["linked"]) {
-        linked_dir f;
-        f.label = each.at("label").get<std::string>();
-        f.name = each.at("name").get<std::string>();
-        f.link = each.at("link").get<std::string>();
-        f.target = each.at("folder").get<std::string>();
-        if (const auto part = each.at("part").get<std::string>(); !part.empty())
-            f.old_parts = f.new_parts = {part};
-        f.old = each.at("old").get<std::string>();
-        f.staged = each.at("fresh").get<std::string>();
-        found.push_back(std::move(f));
-    }
-    return found;
+// operation::phase, under its names in the file.
+enum class restore_step { beside, replacing, serving, following };
+constexpr auto wire_names(restore_step) {
+    return std::array{"beside", "replacing", "serving", "following"};
 }
+
+struct stored_restore_link {
+    linked_dir dir{};
+    std::string part{};  // the only one of old_parts and new_parts
+
+    void fields(auto& field) {
+        field.required("label", dir.label);
+        field.required("name", dir.name);
+        field.required("link", dir.link);
+        field.required("folder", dir.target);
+        field.required("part", part);
+        field.required("old", dir.old);
+        field.required("fresh", dir.staged);
+    }
+};
+
+struct stored_restore {
+    restore_journal journal{};
+    restore_step step{};
+    json target{};
+    std::vector<stored_restore_link> linked{};
+    int version = 1;
+
+    void fields(auto& field) {
+        field("version", version);
+        field.required("step", step);
+        field.required("target", target);
+        field.required("place", journal.place);
+        field.required("port", journal.port);
+        field.required("backup", journal.backup);
+        field.required("by", journal.by);
+        field.required("ready", journal.ready);
+        field.required("old_data", journal.old_data);
+        field.required("newest", journal.newest);
+        field.required("timeline", journal.timeline);
+        // Journals of earlier releases lack these.
+        field("bad_pages", journal.bad_pages);
+        field("reached_timeline", journal.reached_timeline);
+        field("last_commit", journal.last_commit);
+        field("cluster", journal.cluster);
+        field("pause", journal.pause);
+        field("work", journal.work);
+        field("inspected", journal.inspected);
+        field.if_set("archive_grew", journal.archive_grew);
+        field.if_set("linked", linked);
+    }
+};
 
 }  // namespace
 
 std::string encode(const restore_journal& journal) {
-    nlohmann::json body{{"version", 1},
-                        {"place", journal.place.string()},
-                        {"port", journal.port},
-                        {"backup", journal.backup},
-                        {"bad_pages", journal.bad_pages},
-                        {"by", journal.by},
-                        {"target", encode(journal.target)},
-                        {"ready", journal.ready},
-                        {"reached_timeline", journal.reached_timeline},
-                        {"last_commit", journal.last_commit},
-                        {"step", phase_names.at(static_cast<std::size_t>(journal.at))},
-                        {"old_data", journal.old_data.string()},
-                        {"newest", journal.newest},
-                        {"cluster", journal.cluster},
-                        {"pause", journal.pause},
-                        {"work", journal.work},
-                        {"inspected", journal.inspected},
-                        {"timeline", journal.timeline}};
-    if (journal.archive_grew) body["archive_grew"] = true;
-    for (const linked_dir& f : journal.linked)
-        body["linked"].push_back({{"label", f.label},
-                                  {"name", f.name.string()},
-                                  {"link", f.link.string()},
-                                  {"folder", f.target.string()},
-                                  {"part", f.old_parts.empty() ? "" : f.old_parts.front().string()},
-                                  {"old", f.old.string()},
-                                  {"fresh", f.staged.string()}});
-    return body.dump() + "\n";
+    stored_restore stored{journal, static_cast<restore_step>(journal.at)};
+    stored.target = encode(journal.target);
+    for (const linked_dir& dir : journal.linked)
+        stored.linked.push_back({dir, dir.old_parts.empty() ? "" : dir.old_parts.front().string()});
+    return api::encode(stored).dump() + "\n";
 }
 
 result<restore_journal> decode_restore_journal(std::string_view text) {
-    std::string wrong;
-    try {
-        const auto body = nlohmann::json::parse(text);
-        restore_journal journal;
-        journal.place = body.at("place").get<std::string>();
-        journal.port = body.at("port").get<int>();
-        journal.backup = body.at("backup").get<std::string>();
-        journal.bad_pages = body.value("bad_pages", false);
-        journal.by = body.at("by").get<std::string>();
-        journal.ready = body.at("ready").get<bool>();
-        journal.old_data = body.at("old_data").get<std::string>();
-        journal.reached_timeline = body.value("reached_timeline", timeline_id{0});
-        journal.last_commit = body.value("last_commit", std::string());
-        journal.linked = linked_in(body);
-        journal.cluster = body.value("cluster", std::string());
-        journal.pause = body.value("pause", std::string());
-        journal.work = body.value("work", nonce{0});
-        journal.inspected = body.value("inspected", false);
-        journal.archive_grew = body.value("archive_grew", false);
-        journal.newest = body.at("newest").get<timeline_id>();
-        journal.timeline = body.at("timeline").get<timeline_id>();
-        const auto step = body.at("step").get<std::string>();
-        const auto* const known = std::find(phase_names.begin(), phase_names.end(), step);
-        if (known == phase_names.end())
-            return error{errc::corrupt,
-                         fmt::format("invalid step \"{}\" in the restore journal", step)};
-        journal.at = static_cast<operation::phase>(known - phase_names.begin());
-        auto target = decode_target(body.at("target"));
-        if (target) {
-            journal.target = std::move(*target);
-            return journal;
-        }
-        wrong = target.error().message;
-    } catch (const nlohmann::json::exception& e) {
-        wrong = e.what();
+    constexpr const char* failure = "could not parse the restore journal";
+    auto stored = api::decode_stored<stored_restore>(text, failure);
+    if (!stored) return stored.error();
+    auto target = decode_target(stored->target);
+    if (!target) return error{errc::corrupt, failure, target.error().message};
+    restore_journal journal = std::move(stored->journal);
+    journal.at = static_cast<operation::phase>(stored->step);
+    journal.target = std::move(*target);
+    for (auto& [dir, part] : stored->linked) {
+        if (!part.empty()) dir.old_parts = dir.new_parts = {part};
+        journal.linked.push_back(std::move(dir));
     }
-    return error{errc::corrupt, "could not parse the restore journal", wrong};
+    return journal;
 }
 
 bool is_midway(operation::phase at) {

@@ -9,10 +9,10 @@
 #include <cerrno>
 #include <map>
 #include <memory>
-#include <nlohmann/json.hpp>
 #include <system_error>
 #include <vector>
 
+#include "api/stored.hpp"
 #include "async/disk_worker.hpp"
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
@@ -27,7 +27,6 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr int repair_format = 1;
 constexpr std::size_t repair_bytes_max = std::size_t{1024} * 1024;
 // For work that grows with the number of files, and reports no progress.
 constexpr duration all_files_limit = std::chrono::hours(12);
@@ -62,9 +61,24 @@ std::vector<fs::path> table_directories(const fs::path& data, int major) {
     return found;
 }
 
+struct stored_repair {
+    repair_record record{};
+    std::map<std::string, std::string> tablespaces{};
+
+    void fields(auto& field) {
+        api::format_field(field, "format", 1);
+        field.required("command", record.command);
+        field.required("tablespaces", tablespaces);
+        field.required("max_rate", record.transfer.max_rate);
+        field.required("compression", record.transfer.compression);
+        field.required("verify", record.verify);
+        field.required("halted", record.halted);
+        field.required("data_directory", record.data_directory);
+    }
+};
+
 // For a comparison with the record, which holds only UTF-8.
 std::string recorded_path(const fs::path& data) {
-    using nlohmann::json;
     const json path = real_directory(data).string();
     return json::parse(path.dump(-1, ' ', false, json::error_handler_t::replace));
 }
@@ -227,40 +241,18 @@ bool repair_unfinished(const fs::path& state_directory) {
 result<repair_record> read_repair(const fs::path& state_directory) {
     const auto text = platform::read_file(repair_marker(state_directory), repair_bytes_max);
     if (!text) return text.error();
-    std::string wrong = "Its format is unknown.";
-    try {
-        const auto body = nlohmann::json::parse(*text);
-        if (body.at("format") == repair_format) {
-            repair_record record{body.at("command"),
-                                 {},
-                                 {body.at("max_rate"), body.at("compression")},
-                                 body.at("verify"),
-                                 body.at("halted"),
-                                 body.at("data_directory")};
-            for (const auto& [from, to] : body.at("tablespaces").items())
-                record.tablespaces[from] = to.get<std::string>();
-            return record;
-        }
-    } catch (const nlohmann::json::exception& e) {
-        wrong = e.what();
-    }
-    return error{errc::corrupt,
-                 fmt::format(R"(could not read "{}")", repair_marker(state_directory).string()),
-                 wrong};
+    auto stored = api::decode_stored<stored_repair>(
+        *text, fmt::format(R"(could not read "{}")", repair_marker(state_directory).string()));
+    if (!stored) return stored.error();
+    for (const auto& [from, to] : stored->tablespaces) stored->record.tablespaces[from] = to;
+    return std::move(stored->record);
 }
 
 result<void> write_repair(const repair_paths& paths, const repair_record& record) {
-    nlohmann::json body{{"format", repair_format},
-                        {"command", record.command},
-                        {"tablespaces", nlohmann::json::object()},
-                        {"max_rate", record.transfer.max_rate},
-                        {"compression", record.transfer.compression},
-                        {"verify", record.verify},
-                        {"halted", record.halted},
-                        {"data_directory", recorded_path(paths.data)}};
-    for (const auto& [from, to] : record.tablespaces)
-        body["tablespaces"][from.string()] = to.string();
-    const std::string text = body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+    stored_repair stored{record};
+    stored.record.data_directory = recorded_path(paths.data);
+    for (const auto& [from, to] : record.tablespaces) stored.tablespaces[from.string()] = to.string();
+    const std::string text = api::encode(stored).dump(-1, ' ', false, json::error_handler_t::replace);
     return platform::write_file_durably(repair_marker(paths.state), text + "\n", S_IRUSR | S_IWUSR);
 }
 

@@ -7,10 +7,10 @@
 #include <cerrno>
 #include <cstdint>
 #include <map>
-#include <nlohmann/json.hpp>
 #include <string>
 #include <system_error>
 
+#include "api/stored.hpp"
 #include "platform/files.hpp"
 #include "platform/host.hpp"
 #include "platform/os_error.hpp"
@@ -21,7 +21,6 @@ namespace repld::postgres {
 namespace {
 
 namespace fs = std::filesystem;
-using json = nlohmann::json;
 using lengths = std::map<std::string, std::uintmax_t>;
 
 constexpr std::size_t memory_bytes_max = 256 * 1024 * 1024;
@@ -138,16 +137,31 @@ result<void> put_back_wal(const fs::path& data, const fs::path& copies, const fs
     return platform::sync_directory(wal);
 }
 
-result<json> read_memory(const fs::path& state) {
+struct stored_undo {
+    std::string checkpoint{};
+    timeline_id timeline = 0;
+    fs::path aside{};
+    fs::path wal{};      // the copies of the WAL before the fork
+    bool whole = false;  // there was room for all of them
+    lengths files{};
+
+    void fields(auto& field) {
+        field.required("checkpoint", checkpoint);
+        field.required("timeline", timeline);
+        field.required("aside", aside);
+        field.required("wal", wal);
+        field.required("whole", whole);
+        field.required("lengths", files);
+    }
+};
+
+result<stored_undo> read_memory(const fs::path& state) {
     const auto text = platform::read_file(memory_in(state), memory_bytes_max);
     if (!text) return text.error();
-    json memory = json::parse(*text, nullptr, false);
-    const bool whole = memory.is_object() && memory.contains("checkpoint") &&
-                       memory.contains("timeline") && memory.contains("aside") &&
-                       memory.contains("wal") && memory.contains("whole") &&
-                       memory.contains("lengths");
-    if (whole) return memory;
-    return error{errc::corrupt, fmt::format(R"(file "{}" is corrupt)", memory_in(state).string()),
+    auto memory = api::decode_stored<stored_undo>(
+        *text, fmt::format(R"(file "{}" is corrupt)", memory_in(state).string()));
+    if (memory) return memory;
+    return error{errc::corrupt, memory.error().message,
                  "It is needed to resume an interrupted rewind.", "",
                  error_kind::rewind_impossible};
 }
@@ -178,13 +192,8 @@ result<void> keep_for_undo(const undo_wish& wish) {
         return kept;
     const auto files = data_files(wish.data_directory);
     if (!files) return files.error();
-    const json memory = {{"checkpoint", to_string(wish.memory.checkpoint.end)},
-                         {"timeline", wish.memory.checkpoint.timeline},
-                         {"aside", wish.memory.aside.string()},
-                         {"wal", copies.string()},
-                         {"whole", fits},
-                         {"lengths", *files}};
-    const std::string text = memory.dump(-1, ' ', false, json::error_handler_t::replace);
+    const stored_undo memory{to_string(wish.memory.checkpoint.end), wish.memory.checkpoint.timeline, wish.memory.aside, copies, fits, *files};
+    const std::string text = api::encode(memory).dump(-1, ' ', false, json::error_handler_t::replace);
     auto written =
         platform::write_file_durably(memory_in(wish.state_directory), text, S_IRUSR | S_IWUSR);
     if (!written) return written;
@@ -198,19 +207,19 @@ result<std::optional<rewind_memory>> undo_rewind(const fs::path& data_directory,
         return std::optional<rewind_memory>();
     const auto memory = read_memory(state_directory);
     if (!memory) return memory.error();
-    if (!memory->at("whole").get<bool>()) return std::optional<rewind_memory>();
+    if (!memory->whole) return std::optional<rewind_memory>();
     rewind_memory known;
-    known.checkpoint = {memory->at("timeline").get<timeline_id>(),
-                        parse_lsn(memory->at("checkpoint").get<std::string>()).value_or(lsn{})};
-    known.aside = memory->at("aside").get<std::string>();
+    known.checkpoint = {memory->timeline,
+                        parse_lsn(memory->checkpoint).value_or(lsn{})};
+    known.aside = memory->aside;
     const auto boot = platform::boot_id();
     if (!boot) return boot.error();
     const auto undone = platform::read_file(undone_in(state_directory), 256);
     if (undone && *undone == *boot) return std::optional(known);
 
-    auto done = put_back_wal(data_directory, memory->at("wal").get<std::string>(), known.aside);
+    auto done = put_back_wal(data_directory, memory->wal, known.aside);
     if (!done) return done.error();
-    done = cut_back(data_directory, memory->at("lengths").get<lengths>());
+    done = cut_back(data_directory, memory->files);
     if (!done) return done.error();
     for (const char* name : {"backup_label", "tablespace_map"})
         if (auto gone = platform::remove_file_durably(data_directory / name); !gone)
@@ -227,7 +236,7 @@ result<void> forget_undo(const fs::path& state_directory) {
     std::error_code failed;
     if (const auto memory = read_memory(state_directory)) {
         // The folder lies beside a data directory that may have been replaced since.
-        const fs::path copies = memory->at("wal").get<std::string>();
+        const fs::path& copies = memory->wal;
         if (copies.filename() == "own") fs::remove_all(copies.parent_path(), failed);
         if (failed) return platform::path_error("remove directory", copies, failed);
     }

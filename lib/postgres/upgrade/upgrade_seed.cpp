@@ -14,6 +14,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "api/stored.hpp"
 #include "platform/boottime.hpp"
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
@@ -252,50 +253,43 @@ private:
     std::uint64_t written_ = 0;
 };
 
-json encode_stopped(const stopped_server& s) {
-    return {{"system_identifier", s.system_identifier},
-            {"clean", s.clean},
-            {"timeline", s.checkpoint.timeline},
-            {"checkpoint", s.checkpoint.end.value},
-            {"end", s.end.value},
-            {"checksums", s.checksums}};
-}
+struct stored_stopped_server {
+    stopped_server is{};
 
-stopped_server decode_stopped(const json& body) {
-    stopped_server s;
-    body.at("system_identifier").get_to(s.system_identifier);
-    body.at("clean").get_to(s.clean);
-    body.at("timeline").get_to(s.checkpoint.timeline);
-    body.at("checkpoint").get_to(s.checkpoint.end.value);
-    body.at("end").get_to(s.end.value);
-    body.at("checksums").get_to(s.checksums);
-    return s;
-}
+    void fields(auto& field) {
+        field.required("system_identifier", is.system_identifier);
+        field.required("clean", is.clean);
+        field.required("timeline", is.checkpoint.timeline);
+        field.required("checkpoint", is.checkpoint.end.value);
+        field.required("end", is.end.value);
+        field.required("checksums", is.checksums);
+    }
+};
+
+struct stored_seed_head {
+    seed_head head{};
+    stored_stopped_server old{};
+
+    void fields(auto& field) {
+        api::format_field(field, "format", seed_format);
+        field.required("system_identifier", head.system_identifier);
+        field.required("timeline", head.timeline);
+        field.required("redo", head.redo.value);
+        field.required("old", old);
+    }
+};
 
 }  // namespace
 
 std::string encode(const seed_head& head) {
-    return line_of({{"format", seed_format},
-                    {"system_identifier", head.system_identifier},
-                    {"timeline", head.timeline},
-                    {"redo", head.redo.value},
-                    {"old", encode_stopped(head.old)}});
+    return line_of(api::encode(stored_seed_head{head, {head.old}}));
 }
 
 result<seed_head> decode_seed_head(std::string_view line) {
-    try {
-        const json body = json::parse(line);
-        if (body.at("format").get<int>() != seed_format)
-            return error{errc::corrupt, "the upgrade seed file has a newer format"};
-        seed_head head;
-        body.at("system_identifier").get_to(head.system_identifier);
-        body.at("timeline").get_to(head.timeline);
-        body.at("redo").get_to(head.redo.value);
-        head.old = decode_stopped(body.at("old"));
-        return head;
-    } catch (const json::exception& e) {
-        return error{errc::corrupt, "could not parse the upgrade seed file", e.what()};
-    }
+    auto stored = api::decode_stored<stored_seed_head>(line, "could not parse the upgrade seed file");
+    if (!stored) return stored.error();
+    stored->head.old = stored->old.is;
+    return stored->head;
 }
 
 // The control file is written last (CreateCheckPoint in xlog.c).
