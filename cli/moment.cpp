@@ -1,6 +1,5 @@
 #include "moment.hpp"
 
-#include <array>
 #include <ctime>
 
 #include <spdlog/fmt/fmt.h>

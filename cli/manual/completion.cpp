@@ -1,6 +1,8 @@
 #include <algorithm>
 #include <stdexcept>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "core/settings.hpp"
 #include "manual/pages.hpp"
 

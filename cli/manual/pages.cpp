@@ -62,8 +62,8 @@ std::string escaped(std::string_view text) {
 
 page::page(const std::string& name, int section, const std::string& date,
            const std::string& source) {
-    text_ = ".TH \"" + escaped(to_upper(name)) + "\" " + std::to_string(section) + " \"" + date + "\" \"" +
-            source + "\" \"repld\"\n";
+    text_ = ".TH \"" + escaped(to_upper(name)) + "\" " + std::to_string(section) + " \"" + date +
+            "\" \"" + source + "\" \"repld\"\n";
 }
 
 // A line that begins with a dot would be a request.

@@ -58,11 +58,12 @@ bool is_ip_literal(const std::string& text) {
 // Host names are given the benefit of the doubt; `doctor` tries the connection.
 bool listens_on(const std::string& listen_addresses, const std::string& address) {
     const bool v6 = address.find(':') != std::string::npos;
-    return std::ranges::any_of(split_words(listen_addresses, ",\" \t\r\n"), [&](const std::string& entry) {
-        if (entry == "localhost" || entry == "::1" || entry.starts_with("127.")) return false;
-        return entry == address || entry == (v6 ? "::" : "0.0.0.0") || !is_ip_literal(entry) ||
-               !is_ip_literal(address);
-    });
+    return std::ranges::any_of(
+        split_words(listen_addresses, ",\" \t\r\n"), [&](const std::string& entry) {
+            if (entry == "localhost" || entry == "::1" || entry.starts_with("127.")) return false;
+            return entry == address || entry == (v6 ? "::" : "0.0.0.0") || !is_ip_literal(entry) ||
+                   !is_ip_literal(address);
+        });
 }
 
 bool is_true(std::string value) {

@@ -27,7 +27,6 @@ struct stored_restart {
     }
 };
 
-
 // A standby needs at least the values of the primary whose WAL it replays
 // (CheckRequiredParameterValues() in xlog.c).
 constexpr std::array replay_limits{"max_connections", "max_worker_processes", "max_wal_senders",
@@ -207,11 +206,14 @@ std::string why_not_restartable(const member& standby, const restart_node& node)
 }
 
 std::string encode(const restart_journal& journal) {
-    return api::encode(stored_restart{journal}).dump(-1, ' ', false, json::error_handler_t::replace) + "\n";
+    return api::encode(stored_restart{journal})
+               .dump(-1, ' ', false, json::error_handler_t::replace) +
+           "\n";
 }
 
 result<restart_journal> decode_restart_journal(const std::string& text) {
-    auto stored = api::decode_stored<stored_restart>(text, "could not parse the journal of a rolling restart");
+    auto stored = api::decode_stored<stored_restart>(
+        text, "could not parse the journal of a rolling restart");
     if (!stored) return stored.error();
     return std::move(stored->journal);
 }

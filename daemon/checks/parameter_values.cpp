@@ -123,8 +123,7 @@ api::parameter_state parameter_of(const postgres::row_set& rows, std::size_t row
     // PostgreSQL completes a DateStyle, and replaces a number that means "automatic".
     const bool adjusted =
         p.name == "datestyle" || (!pending && rows.text(row, "context") == "postmaster");
-    if (p.type.empty() || hidden || adjusted || to_lower(p.value) == to_lower(loaded))
-        return p;
+    if (p.type.empty() || hidden || adjusted || to_lower(p.value) == to_lower(loaded)) return p;
     p.running = loaded;
     p.needs_restart = pending;
     return p;
@@ -187,8 +186,7 @@ std::vector<std::string> split_list(std::string_view text, bool identifiers) {
             if (!elements.back().empty()) blanks += c;
         } else {
             elements.back() += std::exchange(blanks, {});
-            elements.back() +=
-                identifiers && !quoted ? to_lower(std::string(1, c)).front() : c;
+            elements.back() += identifiers && !quoted ? to_lower(std::string(1, c)).front() : c;
             if (c == '"') ++i;
         }
     }

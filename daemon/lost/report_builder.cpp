@@ -3,7 +3,6 @@
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
-#include <ctime>
 
 #include "lost/report_store.hpp"
 #include "platform/time_text.hpp"

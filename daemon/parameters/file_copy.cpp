@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <cctype>
-#include <sstream>
 
 #include "core/strings.hpp"
 #include "parameters/parameter_policy.hpp"

@@ -81,7 +81,8 @@ void warn_of_values(const yaml_node& root, std::vector<problem>& warnings) {
 }
 
 // Keys that were uncommented without their section, and so landed in the one above.
-void warn_of_commented_sections(const std::vector<std::string>& lines, std::vector<problem>& warnings) {
+void warn_of_commented_sections(const std::vector<std::string>& lines,
+                                std::vector<problem>& warnings) {
     keyed_line heading;  // the last commented section, while its lines go on
     int heading_number = 0;
     int number = 0;
@@ -115,7 +116,8 @@ void name_slips(const std::vector<std::string>& lines, std::vector<problem>& pro
     for (problem& p : problems) {
         const auto index = static_cast<std::size_t>(p.line - 1);
         if (index >= lines.size()) continue;
-        if (const auto slip = slip_in(lines[index]); !slip.empty()) p.text.append("; ").append(slip);
+        if (const auto slip = slip_in(lines[index]); !slip.empty())
+            p.text.append("; ").append(slip);
     }
 }
 

@@ -100,7 +100,8 @@ result<std::string> find_local_conninfo(const fs::path& data_directory) {
                      fmt::format("\"{}\" does not list a socket directory.",
                                  (data_directory / "postmaster.pid").string()),
                      "Set postgres.local_conninfo if the server listens on TCP only."};
-    return "host=" + conninfo_value(lines[socket_line]) + " port=" + lines[port_line] + " dbname=postgres";
+    return "host=" + conninfo_value(lines[socket_line]) + " port=" + lines[port_line] +
+           " dbname=postgres";
 }
 
 }  // namespace repld::config

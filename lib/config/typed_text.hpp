@@ -1,5 +1,5 @@
-// Finds the slips of typing and pasting in repld.yaml, so that a message can name the cause. Nothing
-// is corrected. Pure.
+// Finds the slips of typing and pasting in repld.yaml, so that a message can name the cause.
+// Nothing is corrected. Pure.
 #pragma once
 
 #include <string_view>

@@ -190,7 +190,8 @@ yaml_document parse_yaml(const std::string& bytes, std::vector<problem>& problem
         const bool placed = !e.mark.is_null();
         const auto place = placed ? fmt::format(" (column {})", e.mark.column + 1) : std::string();
         add_problem(problems, {placed ? e.mark.line + 1 : 1, "",
-                               fmt::format("YAML syntax error: {}{}{}", escaped(e.msg), place, advice_for(e.msg))});
+                               fmt::format("YAML syntax error: {}{}{}", escaped(e.msg), place,
+                                           advice_for(e.msg))});
     }
     return document;
 }

@@ -81,8 +81,7 @@ result<std::uint64_t> parse(const family& kind, std::string_view text) {
     const auto [stop, ec] = std::from_chars(bare.data(), end, number);
     if (ec == std::errc::result_out_of_range) return refuse(kind, text, "The value is too large.");
     if (ec != std::errc{}) return refuse(kind, text, "It does not begin with a whole number.");
-    const auto name =
-        trimmed(bare.substr(static_cast<std::size_t>(stop - bare.data())), " \t");
+    const auto name = trimmed(bare.substr(static_cast<std::size_t>(stop - bare.data())), " \t");
     if (name.empty()) return refuse(kind, text, "The unit is missing.");
     if (name.front() == '.' || name.front() == ',')
         return refuse(kind, text, "Fractions are not accepted; use a smaller unit.");

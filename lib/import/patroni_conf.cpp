@@ -99,9 +99,8 @@ result<patroni_conf> patroni_conf::load(const std::filesystem::path& path) {
         if (!text) return error{errc::io, text.error().message, text.error().detail};
         bytes += text->size();
         if (bytes > patroni_bytes_max)
-            return error{errc::configuration,
-                         fmt::format("the files in \"{}\" exceed {} bytes", path.string(),
-                                     patroni_bytes_max)};
+            return error{errc::configuration, fmt::format("the files in \"{}\" exceed {} bytes",
+                                                          path.string(), patroni_bytes_max)};
         if (auto added = conf.add(*text, file.string()); !added) return added.error();
     }
     return conf;

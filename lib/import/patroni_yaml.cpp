@@ -100,7 +100,8 @@ private:
 
 }  // namespace
 
-result<patroni_value> parse_patroni_yaml(const std::string& text, const std::string& file, std::size_t& expanded_bytes) {
+result<patroni_value> parse_patroni_yaml(const std::string& text, const std::string& file,
+                                         std::size_t& expanded_bytes) {
     try {
         const YAML::Node root = YAML::Load(text);
         if (!root.IsMap()) throw YAML::ParserException(root.Mark(), "expected keys and values");

@@ -88,7 +88,8 @@ void include_file(const conf_entry& at, const fs::path& file, int depth, reading
     to.bytes += text->size();
     if (to.bytes > repmgr_conf::size_max)
         return stop_at_limit(
-            at, fmt::format("the file and its includes exceed {} bytes", repmgr_conf::size_max), to);
+            at, fmt::format("the file and its includes exceed {} bytes", repmgr_conf::size_max),
+            to);
     read_text(*text, file, depth + 1, to);
 }
 

@@ -1,7 +1,6 @@
 #include "import/repmgr_plan.hpp"
 
 #include <algorithm>
-#include <cctype>
 #include <limits>
 #include <set>
 

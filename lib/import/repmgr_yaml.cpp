@@ -1,7 +1,6 @@
 // repld.yaml of one host, from its data in repmgr.
 #include <algorithm>
 #include <array>
-#include <cctype>
 #include <iterator>
 
 #include <spdlog/fmt/fmt.h>

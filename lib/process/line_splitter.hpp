@@ -1,4 +1,5 @@
-// Cuts a stream of bytes into lines of valid UTF-8, for progress output that ends its lines with \r.
+// Cuts a stream of bytes into lines of valid UTF-8, for progress output that ends its lines with
+// \r.
 #pragma once
 
 #include <cstddef>

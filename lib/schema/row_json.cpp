@@ -1,10 +1,7 @@
 #include "schema/row_json.hpp"
 
 #include <algorithm>
-#include <array>
 #include <chrono>
-#include <cstdio>
-#include <ctime>
 #include <limits>
 #include <nlohmann/json.hpp>
 #include <string_view>

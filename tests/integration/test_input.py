@@ -46,10 +46,12 @@ FILES = {
     "semicolons": (yaml("host=db1;port=5432"), 1, ["other.yaml:4", "ordinary spaces"]),
     "port is no number": (yaml("host=db1 port=5432;"), 1, ["other.yaml:4", "not a number"]),
     "IPv6 host": (yaml("host=fd00::1 port=5432"), 0, ["host=fd00::1 port=5432"]),
-    "no-break space after the host": (yaml("host=db1\u00a0port=5432"), 0, ["host=db1 port=5432"]),
+    "no-break space after the host": (yaml("host=db1\u00a0port=5432"), 1, ["other.yaml:4", "no-break space"]),
+    "tab": (yaml(more="hooks:\n\tevent: /bin/true\n"), 1, ["other.yaml:8", "not tabs"]),
     "no-break space in a command": (yaml(more="hooks:\n  event: /bin/notify\u00a0%e\n"), 0,
                                     ["WARNING", "other.yaml:8: hooks.event", "no-break space"]),
-    "unquoted IPv6": (yaml(advertise="[fd00::1]:7432  # here"), 0, ["[fd00::1]:7432"]),
+    "unquoted IPv6": (yaml(advertise="[fd00::1]:7432  # here"), 1, ["other.yaml:6", "IPv6"]),
+    "quoted IPv6": (yaml(advertise="'[fd00::1]:7432'"), 0, ["[fd00::1]:7432"]),
     "unknown event": (yaml(more="hooks:\n  event: /bin/true\n  events: promote_d, fence\n"), 0,
                       ["WARNING", "other.yaml:9: hooks.events", '"promote_d"', 'did you mean "promote']),
     "listen without http": (yaml(more="# http:\n  listen: 127.0.0.1:8432\n"), 0,
@@ -101,7 +103,8 @@ def test_windows_line_ends_and_encodings(lab):
     host = lab["n1"]
     assert "32MB" in host.replctl("cluster", "settings", "--dry-run", "max_lag", "32MB\r").out
     path = os.path.join(host.dir, "password")
-    for content, code in (("Secret-1\r\n".encode("utf-16"), 0), ("Gr\u00fc\u00dfe".encode("latin-1"), 1)):
+    for content, code in (("Secret-1\r\n".encode("utf-8-sig"), 0), ("Other-2".encode("utf-16"), 1), ("Other-2".encode("utf-16-le"), 1),
+                          ("Gr\u00fc\u00dfe".encode("latin-1"), 1)):
         settings.write_file(path, "")
         with open(path, "wb") as file:
             file.write(content)

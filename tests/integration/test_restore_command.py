@@ -7,6 +7,7 @@ import pytest
 import archived
 from archived import Archive, standby_of, unprotected
 from conftest import needs_postgres
+from lab import http
 from lab.lab import wait_for
 
 
@@ -94,6 +95,21 @@ def test_a_base_backup_restores_elsewhere(lab, source, program):
     assert host.pg("pg_ctl", "start", "-D", str(target), "-w", "-l", os.devnull, "-o", options, check=False).code != 0
     down.unlink()
     assert archived.start_restored(host, str(target)) == rows
+
+
+@needs_postgres(14)
+def test_its_message_does_not_break_the_metrics(lab):
+    """Latin-1, followed by so much Cyrillic that the message is cut, at an odd byte."""
+    standby, message = lab["n2"], pathlib.Path(lab.dir, "message")
+    message.write_bytes("ERROR: Men\u00fc ?".encode("latin-1") + "\u044f".encode() * 300)
+    standby.sql("alter system set restore_command = %s", [f"cat {message} >&2; exit 255"])
+    standby.sql("select pg_reload_conf()")
+
+    def reported():
+        archived.break_stream(standby)
+        return next((line for line in http.ask(standby, "/metrics").text.splitlines() if "ERROR: Men" in line), None)
+    line = wait_for(reported, 60, "the metrics quote the message")
+    assert "Men\ufffd ?\u044f" in line and line.count("\ufffd") == 1
 
 
 def test_dissolve_leaves_the_users_command(lab):

@@ -136,9 +136,10 @@ std::vector<client_string> client_strings(const client_target& target, client_us
         {"python", libpq}};
     // node-postgres takes only one host.
     if (use == client_use::proxied)
-        strings.push_back({"node", fmt::format("postgresql://{}{}{}/{}", percent_encoded(target.user),
-                                               target.user.empty() ? "" : "@", url_servers(target),
-                                               percent_encoded(target.database))});
+        strings.push_back(
+            {"node", fmt::format("postgresql://{}{}{}/{}", percent_encoded(target.user),
+                                 target.user.empty() ? "" : "@", url_servers(target),
+                                 percent_encoded(target.database))});
     return strings;
 }
 

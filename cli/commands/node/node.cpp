@@ -58,7 +58,8 @@ result<std::string> read_token(const join_options& options) {
         if (!read) return read.error();
         text = std::move(*read);
     }
-    std::erase_if(text, [](unsigned char c) { return c <= ' ' || c > '~' || c == '\'' || c == '"'; });
+    std::erase_if(text,
+                  [](unsigned char c) { return c <= ' ' || c > '~' || c == '\'' || c == '"'; });
     if (text.empty())
         return error{errc::usage,
                      "the join token is empty",

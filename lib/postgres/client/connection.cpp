@@ -132,7 +132,8 @@ std::string place(const conninfo& c) {
 
 void keep_notice(void* owner, const PGresult* r) {
     const char* text = PQresultErrorField(r, PG_DIAG_MESSAGE_PRIMARY);
-    if (text != nullptr) static_cast<connection_state*>(owner)->add_notice(logging::redact(valid_utf8(text)));
+    if (text != nullptr)
+        static_cast<connection_state*>(owner)->add_notice(logging::redact(valid_utf8(text)));
 }
 
 error time_error(const std::string& what) {

@@ -251,8 +251,10 @@ result<repair_record> read_repair(const fs::path& state_directory) {
 result<void> write_repair(const repair_paths& paths, const repair_record& record) {
     stored_repair stored{record};
     stored.record.data_directory = recorded_path(paths.data);
-    for (const auto& [from, to] : record.tablespaces) stored.tablespaces[from.string()] = to.string();
-    const std::string text = api::encode(stored).dump(-1, ' ', false, json::error_handler_t::replace);
+    for (const auto& [from, to] : record.tablespaces)
+        stored.tablespaces[from.string()] = to.string();
+    const std::string text =
+        api::encode(stored).dump(-1, ' ', false, json::error_handler_t::replace);
     return platform::write_file_durably(repair_marker(paths.state), text + "\n", S_IRUSR | S_IWUSR);
 }
 

@@ -32,7 +32,8 @@ fs::path beside(const fs::path& file, const std::string& named) {
 
 enum class missing_file { is_error, is_empty };
 
-void scan_into(conf_contents& found, const fs::path& file, missing_file missing, int depth, std::size_t& bytes) {
+void scan_into(conf_contents& found, const fs::path& file, missing_file missing, int depth,
+               std::size_t& bytes) {
     // Stops for good: a file that includes itself n times would be read n^10 times.
     if (found.failure && found.failure->code == errc::corrupt) return;
     if (depth > depth_max) {

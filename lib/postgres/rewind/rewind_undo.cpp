@@ -192,8 +192,14 @@ result<void> keep_for_undo(const undo_wish& wish) {
         return kept;
     const auto files = data_files(wish.data_directory);
     if (!files) return files.error();
-    const stored_undo memory{to_string(wish.memory.checkpoint.end), wish.memory.checkpoint.timeline, wish.memory.aside, copies, fits, *files};
-    const std::string text = api::encode(memory).dump(-1, ' ', false, json::error_handler_t::replace);
+    const stored_undo memory{to_string(wish.memory.checkpoint.end),
+                             wish.memory.checkpoint.timeline,
+                             wish.memory.aside,
+                             copies,
+                             fits,
+                             *files};
+    const std::string text =
+        api::encode(memory).dump(-1, ' ', false, json::error_handler_t::replace);
     auto written =
         platform::write_file_durably(memory_in(wish.state_directory), text, S_IRUSR | S_IWUSR);
     if (!written) return written;
@@ -209,8 +215,7 @@ result<std::optional<rewind_memory>> undo_rewind(const fs::path& data_directory,
     if (!memory) return memory.error();
     if (!memory->whole) return std::optional<rewind_memory>();
     rewind_memory known;
-    known.checkpoint = {memory->timeline,
-                        parse_lsn(memory->checkpoint).value_or(lsn{})};
+    known.checkpoint = {memory->timeline, parse_lsn(memory->checkpoint).value_or(lsn{})};
     known.aside = memory->aside;
     const auto boot = platform::boot_id();
     if (!boot) return boot.error();

@@ -12,8 +12,6 @@
 #include <system_error>
 #include <utility>
 
-#include <nlohmann/json.hpp>
-
 #include "api/stored.hpp"
 #include "platform/boottime.hpp"
 #include "platform/files.hpp"
@@ -25,7 +23,6 @@ namespace repld::postgres {
 namespace {
 
 namespace fs = std::filesystem;
-using json = nlohmann::json;
 
 constexpr int seed_format = 1;
 constexpr std::size_t piece_bytes = 1024 * 1024;
@@ -286,7 +283,8 @@ std::string encode(const seed_head& head) {
 }
 
 result<seed_head> decode_seed_head(std::string_view line) {
-    auto stored = api::decode_stored<stored_seed_head>(line, "could not parse the upgrade seed file");
+    auto stored =
+        api::decode_stored<stored_seed_head>(line, "could not parse the upgrade seed file");
     if (!stored) return stored.error();
     stored->head.old = stored->old.is;
     return stored->head;

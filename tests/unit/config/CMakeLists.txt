@@ -8,12 +8,13 @@ repld_unit(config
   redact_test.cpp
   sections_test.cpp
   server_files_test.cpp
+  text_test.cpp
   typed_text_test.cpp
   units_test.cpp
   upgraded_values_test.cpp
   yaml_tree_test.cpp
 )
-target_link_libraries(unit_config PRIVATE nlohmann_json::nlohmann_json)
+target_link_libraries(unit_config PRIVATE repld_platform nlohmann_json::nlohmann_json)
 target_precompile_headers(unit_config PRIVATE "${CMAKE_CURRENT_SOURCE_DIR}/../catch.hpp")
 target_compile_definitions(unit_config PRIVATE
   REPLD_EXAMPLE_FILE="${CMAKE_CURRENT_SOURCE_DIR}/../../../config/repld.yaml")

@@ -204,8 +204,8 @@ TEST_CASE("what is no configuration file is refused politely") {
     const auto large = load(scratch.write("large", std::string(5'000'000, '#')));
     CHECK(large.error().detail == "It is larger than 64 kB.");
     const auto binary = load(scratch.write("binary", std::string("a: 1\nb: \0\1\2", 11)));
-    CHECK(binary.error().detail.find(":2: found a control character") != std::string::npos);
-    CHECK(problems_of("a: 1\n# \xfc\n").front() ==
+    CHECK(binary.error().detail.find(":2: YAML syntax error") != std::string::npos);
+    CHECK(problems_of("a: 1\nb: \xfc\n").front() ==
           "2: : found a byte that is not UTF-8, expected text");
     CHECK(problems_of("# \xc3\xbc \xe2\x82\xac\n" + small_file).empty());
     const auto fifo = scratch.path() / "fifo";

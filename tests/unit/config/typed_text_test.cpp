@@ -1,7 +1,10 @@
 #include "config/typed_text.hpp"
 
+#include <algorithm>
+
 #include "catch.hpp"
 #include "config/loader.hpp"
+#include "core/strings.hpp"
 
 using namespace repld;
 using namespace repld::config;
@@ -52,17 +55,48 @@ TEST_CASE("a file is read however an editor has saved it") {
     check_read("\xfe\xff" + utf16(typed_file, true));
     check_read(utf16(typed_file, false));
     check_read(replaced(typed_file, "\n", "\r\n"));
-    check_read(replaced(typed_file, "\n", "\r"));
-    check_read(replaced(typed_file, " ", "\xc2\xa0"));
+    check_read(utf16(utf16(typed_file, true), true));  // UTF-32
+    check_read(replaced(typed_file, ": ", ":\t"));
+    check_read("# f\xfcr n1\n" + typed_file);
 }
 
-TEST_CASE("slips that can mean one thing only are understood") {
-    check_read(replaced(typed_file, "\n  ", "\n\t"));
-    check_read(replaced(typed_file, "\n  name", "\n\tname"));
-    check_read(replaced(typed_file, ": ", ":\t"));
-    check_read(replaced(typed_file, ": ", " = "));
-    check_read(replaced(typed_file, ": ", ":"));
-    check_read(replaced(typed_file, "name: n1", "name: \xe2\x80\x9cn1\xe2\x80\x9d  "));
+TEST_CASE("a slip is refused with its line and its cause") {
+    using row = std::tuple<const char*, const char*, int>;
+    for (const auto& [right, wrong, line] :
+         {row{"  id: 1", "\tid: 1", 2}, row{"  name: n1", "\tname: n1", 3},
+          row{"name: n1", "name: \u201cn1\u201d", 3}, row{"id: 1", "id: \u00a01", 2},
+          row{"  listen", "\u00a0\u00a0listen", 8}, row{"10.0.0.11:7432", "[fd00::1]:7432", 8}}) {
+        INFO(wrong);
+        const std::string text = replaced(typed_file, right, wrong);
+        const auto problems = parse(text).problems;
+        const auto found = std::ranges::find(problems, line, &problem::line);
+        REQUIRE(found != problems.end());
+        const auto slip = slip_in(split_lines(text).at(static_cast<std::size_t>(line - 1)));
+        CHECK_FALSE(slip.empty());
+        CHECK(found->text.ends_with(slip));
+    }
+    CHECK_FALSE(parse(replaced(typed_file, ": ", " = ")).problems.empty());
+    CHECK_FALSE(parse(replaced(typed_file, ": ", ":")).problems.empty());
+    CHECK_FALSE(parse(replaced(typed_file, "\n", "\r")).problems.empty());
+}
+
+TEST_CASE("a slip in one line does not change the value of another") {
+    const std::string hook = "/bin/echo \u201cshop is down\u201d %e";
+    const std::string text = typed_file + "hooks:\n  event: " + hook + "\n";
+    CHECK(parse(text).problems.empty());
+    CHECK(parse(text).value.hooks.event == hook);
+    const auto problems = parse(text + "\tlimit: 9s\n").problems;
+    REQUIRE(problems.size() == 1);
+    CHECK(problems.front().line == 11);
+}
+
+TEST_CASE("a quote that is never closed is refused in every encoding") {
+    const std::string text = typed_file + "hooks:\n  event: '/bin/true\n  limit: 9s\n";
+    for (const std::string& bytes : {text, utf16(text, false), utf16(text, true)}) {
+        const auto problems = parse(bytes).problems;
+        REQUIRE(problems.size() == 1);
+        CHECK(problems.front().line == 10);
+    }
 }
 
 TEST_CASE("a connection string that goes on in the next line stays one") {
@@ -72,12 +106,12 @@ TEST_CASE("a connection string that goes on in the next line stays one") {
 }
 
 TEST_CASE("lines keep their numbers") {
-    const auto o = parse("\xff\xfe" + utf16("node:\r\n\tid: x\r\n", false));
+    const auto o = parse("\xff\xfe" + utf16("node:\r\n  id: x\r\n", false));
     REQUIRE_FALSE(o.problems.empty());
     CHECK(o.problems.back().line == 2);
 }
 
-TEST_CASE("a file without a slip means what it says, to the letter") {
+TEST_CASE("a value is taken literally") {
     const std::string odd = "host=/run password='a\xe2\x80\x9d\xc2\xa0z'";
     const auto o =
         parse(replaced(typed_file, "peer:\n", "  local_conninfo: \"" + odd + "\"\npeer:\n"));

@@ -37,12 +37,12 @@ TEST_CASE("what makes a file mean something else is a problem with its line") {
           row{"a: &x 1\nb: 2\n", 1, "anchors"}, row{"a: 1\n---\nb: 2\n", 2, "second document"},
           row{"a: 1\nb: !!str 2\n", 2, "tags"}, row{"? [x]\n: 1\n", 1, "a key must be"},
           row{"a: 1\nb: [1, 2\n", 3, "syntax error"}, row{"a: 1\n\tb: 2\n", 2, "syntax error"},
-          row{"a: *x\n", 1, "syntax error"}, row{"a: \"x\nb: 2\n", 1, "must end on the line"},
-          row{"# \xc3\xbc\na: 'x\nb: 2\n", 2, "must end on the line"},
+          row{"a: *x\n", 1, "syntax error"}, row{"a: \"x\nb: 2\n", 1, "closing quote"},
+          row{"# \xc3\xbc\na: 'x\nb: 2\n", 2, "closing quote"},
           row{"\xef\xbb\xbf"
               "a: \"x\n",
-              1, "must end on the line"},
-          row{"a: \"x\n  y\"\nb: 2\n", 1, "must end on the line"}}) {
+              1, "closing quote"},
+          row{"a: 1\nb: \xed\xa0\x80\n", 2, "not UTF-8"}}) {
         INFO(text);
         const auto problems = tree_problems(text);
         REQUIRE_FALSE(problems.empty());
@@ -53,11 +53,12 @@ TEST_CASE("what makes a file mean something else is a problem with its line") {
     CHECK(tree_problems("a: &x {b: 1}\nc: *x\n").size() == 2);
 }
 
-TEST_CASE("quotes that end on their line are fine") {
-    for (const char* text : {"a: \"x\"", "a: 'it''s'", "a: \"x \\\" y\"", "\xc3\xbc: 1\nb: \"x\"",
-                             "a: ''", "a: [\"x\", 'y']", "\"a\": \"b\"",
-                             "\xef\xbb\xbf"
-                             "a: \"b\""}) {
+TEST_CASE("quotes that are closed are fine") {
+    for (const char* text :
+         {"a: \"x\"", "a: 'it''s'", "a: \"x \\\" y\"", "\xc3\xbc: 1\nb: \"x\"", "a: ''",
+          "a: \"x\n  y\"\n", "a: 'x '\nb: 2\n", "a: [\"x\", 'y']", "\"a\": \"b\"",
+          "\xef\xbb\xbf"
+          "a: \"b\""}) {
         INFO(text);
         CHECK(tree_problems(text).empty());
     }

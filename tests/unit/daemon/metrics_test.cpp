@@ -153,3 +153,9 @@ TEST_CASE("metrics: WAL that the cluster went on without") {
     state.sync = synchronous_set{{2}, 1, {}};
     CHECK(wal_left_behind(state, {1, lsn{1500}}) == 500);
 }
+
+TEST_CASE("metrics: a label is valid UTF-8 whatever it quotes") {
+    metrics_facts f = standby_metrics();
+    f.own.cluster = "b\xfcro";
+    CHECK(has_line(metrics_text(f), "repld_primary{cluster=\"b\ufffdro\",node=\"n2\"} 0"));
+}

@@ -17,7 +17,7 @@ struct reading {
 TEST_CASE("a line is read as repmgr 5 reads it") {
     for (const auto& [line, key, value] : {
              reading{"node_id=1", "node_id", "1"},
-             reading{"  Node_Name = node1 # comment", "node_name", "node1"},
+             reading{"  Node_Name = node1 # comment", "Node_Name", "node1"},
              reading{"location office-2", "location", "office-2"},
              reading{"conninfo ='host=n1 user=repmgr'\r", "conninfo", "host=n1 user=repmgr"},
              reading{"a = 'it''s' ", "a", "it's"},

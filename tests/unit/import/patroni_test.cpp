@@ -38,3 +38,17 @@ TEST_CASE("only a unit that would start Patroni for this data directory is an ob
     fs::create_symlink("/dev/null", units / "patroni@15-own.service");
     CHECK(import::check_patroni_gone(root / "own", root).has_value());
 }
+
+TEST_CASE("the files of a directory share Patroni's size limits") {
+    std::string values = "x: [";
+    for (int i = 0; i < 15'000; ++i) values += "1,";
+    for (const std::string& text : {"x: 1\n" + std::string(600'000, '#'), values + "1]\n"}) {
+        const test::scratch dir;
+        dir.write("a.yml", text);
+        CHECK(import::patroni_conf::load(dir.path()).has_value());
+        dir.write("b.yml", text);
+        const auto conf = import::patroni_conf::load(dir.path());
+        REQUIRE_FALSE(conf.has_value());
+        CHECK(conf.error().code == errc::configuration);
+    }
+}

@@ -102,16 +102,31 @@ TEST_CASE("a file of repmgr 3 is named as such") {
     CHECK_FALSE(repmgr_conf::parse("node_id=1\n", "/x/repmgr.conf")->of_version_3());
 }
 
-TEST_CASE("a file is read however an editor has saved it") {
+TEST_CASE("a file is read as repmgr reads it") {
     const test::scratch dir;
-    const std::string text = "node_id = 1\r\nnode_name = 'n1'\r\n";
-    std::string wide = "\xff\xfe";
-    for (const char c : text) wide += {c, '\0'};
-    for (const std::string& bytes : {text, "\xef\xbb\xbf" + text, wide,
-                                     std::string("node_id\xc2\xa0= 1\nnode_name\t=\t'n1'\n")}) {
-        const auto conf = repmgr_conf::load(dir.write("repmgr.conf", bytes));
-        REQUIRE(conf.has_value());
-        CHECK(conf->text("node_id") == "1");
-        CHECK(conf->text("node_name") == "n1");
+    dir.write("more.conf", "location='\u201ca\u00a0b\u201d'\n");
+    const auto conf = repmgr_conf::load(dir.write(
+        "repmgr.conf", "# f\xfcr n1\r\nnode_id\t= 1\r\nNode_Id = 2\r\nINCLUDE 'more.conf'\r\n"));
+    REQUIRE(conf.has_value());
+    CHECK(conf->text("node_id") == "1");
+    CHECK(conf->text("location") == "\u201ca\u00a0b\u201d");
+
+    for (const std::string line : {"\ufeffnode_id=1", "node_id\u00a0= 1", "location='\xfc'"}) {
+        const auto refused = repmgr_conf::load(dir.write("repmgr.conf", line));
+        REQUIRE_FALSE(refused.has_value());
+        CHECK(refused.error().detail.find("repmgr.conf:1: ") != std::string::npos);
     }
+    const std::string wide("\xff\xfen\0=\0001\0", 8);
+    CHECK_FALSE(repmgr_conf::load(dir.write("repmgr.conf", wide)).has_value());
+}
+
+TEST_CASE("the size limit applies to a file together with its includes") {
+    const test::scratch dir;
+    dir.write("half.conf", std::string(repmgr_conf::size_max / 2, '#'));
+    const std::string line = "include 'half.conf'\n";
+    CHECK(repmgr_conf::load(dir.write("repmgr.conf", line)).has_value());
+    const auto conf = repmgr_conf::load(dir.write("repmgr.conf", line + line));
+    REQUIRE_FALSE(conf.has_value());
+    CHECK(conf.error().code == errc::configuration);
+    CHECK(conf.error().detail.find("repmgr.conf:2: ") != std::string::npos);
 }

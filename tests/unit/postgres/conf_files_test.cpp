@@ -136,3 +136,15 @@ TEST_CASE("a limit that no file sets has the default of the data directory's ver
     REQUIRE(low);
     CHECK(*low == (version == 18));
 }
+
+TEST_CASE("the size limit applies to postgresql.conf together with its includes") {
+    const testing::temporary_directory root;
+    const fs::path file = root.path() / "postgresql.conf";
+    put(root.path() / "large.conf", std::string(3'000'000, '#'));
+    put(file, "include 'large.conf'\n");
+    CHECK(read_conf(file, {}).has_value());
+    put(file, "include 'large.conf'\ninclude 'large.conf'\n");
+    const auto twice = read_conf(file, {});
+    REQUIRE_FALSE(twice.has_value());
+    CHECK(twice.error().code == errc::corrupt);
+}

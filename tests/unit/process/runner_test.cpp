@@ -139,6 +139,14 @@ TEST_CASE("lines come as they are written, ended by newline or carriage return")
     CHECK(sizes == std::vector<std::size_t>{8192, 8192, 3616});
 }
 
+TEST_CASE("output in another encoding becomes valid UTF-8") {
+    auto c = shell("printf 'f\\374r\\n'");
+    std::string said;
+    c.on_line = [&](std::string_view line) { said = line; };
+    CHECK(must_run(std::move(c)).output == "f\ufffdr\n");
+    CHECK(said == "f\ufffdr");
+}
+
 TEST_CASE("of much output the tail is kept") {
     auto c = shell("seq 1 200000");
     c.output_limit = 1000;
