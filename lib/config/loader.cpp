@@ -113,11 +113,15 @@ void warn_of_commented_sections(const std::vector<std::string>& lines,
 }
 
 void name_slips(const std::vector<std::string>& lines, std::vector<problem>& problems) {
+    const auto slip_at = [&lines](int line) {
+        const auto index = static_cast<std::size_t>(line - 1);
+        return index < lines.size() ? slip_in(lines[index]) : std::string_view();
+    };
     for (problem& p : problems) {
-        const auto index = static_cast<std::size_t>(p.line - 1);
-        if (index >= lines.size()) continue;
-        if (const auto slip = slip_in(lines[index]); !slip.empty())
-            p.text.append("; ").append(slip);
+        if (const auto slip = slip_at(p.line); !slip.empty()) p.text += fmt::format("; {}", slip);
+        // A line that is not "key: value" often becomes a syntax error only in the next one.
+        else if (const auto before = slip_at(p.line - 1); p.key.empty() && !before.empty())
+            p.text += fmt::format("; line {}: {}", p.line - 1, before);
     }
 }
 

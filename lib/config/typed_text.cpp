@@ -64,6 +64,9 @@ bool has_lookalike(std::string_view text) {
 std::string_view slip_in(std::string_view line) {
     const auto has = [&line](std::string_view part) { return line.find(part) != line.npos; };
     if (line.find('\t') < line.find_first_not_of(" \t")) return "indent with spaces, not tabs";
+    // yaml-cpp 0.7 does not take a lone carriage return for a line break.
+    if (const auto rest = line.substr(std::min(line.find('\r'), line.size())); rest.size() > 2)
+        return "end the lines with LF or CRLF, not CR";
     line = line.substr(0, line.find('#'));
     if (has_lookalike(line))
         return "the line contains a no-break space, a curly quote or an invisible character; "

@@ -77,7 +77,11 @@ TEST_CASE("a slip is refused with its line and its cause") {
     }
     CHECK_FALSE(parse(replaced(typed_file, ": ", " = ")).problems.empty());
     CHECK_FALSE(parse(replaced(typed_file, ": ", ":")).problems.empty());
-    CHECK_FALSE(parse(replaced(typed_file, "\n", "\r")).problems.empty());
+    const std::string old_mac = replaced("# n1\n" + typed_file, "\n", "\r");
+    CHECK_FALSE(slip_in(old_mac).empty());
+    CHECK(parse(old_mac).problems.at(0).text.ends_with(slip_in(old_mac)));
+    const auto late = parse(replaced(typed_file, "id: 1", "id:\u00a01")).problems;
+    CHECK(late.at(0).text.ends_with(slip_in("id:\u00a01")));
 }
 
 TEST_CASE("a slip in one line does not change the value of another") {
