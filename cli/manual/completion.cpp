@@ -1,6 +1,8 @@
 #include <algorithm>
 #include <stdexcept>
 
+#include <spdlog/fmt/fmt.h>
+
 #include "core/settings.hpp"
 #include "manual/pages.hpp"
 
@@ -27,9 +29,7 @@ std::string kind_of(const command& c, const option& o) {
 }
 
 std::string joined(const std::vector<std::string>& words) {
-    std::string text;
-    for (const auto& word : words) text += (text.empty() ? "" : " ") + word;
-    return text;
+    return fmt::to_string(fmt::join(words, " "));
 }
 
 struct tables {

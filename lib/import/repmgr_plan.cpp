@@ -1,7 +1,6 @@
 #include "import/repmgr_plan.hpp"
 
 #include <algorithm>
-#include <cctype>
 #include <limits>
 #include <set>
 
@@ -9,6 +8,7 @@
 
 #include "config/problem.hpp"
 #include "core/settings.hpp"
+#include "core/strings.hpp"
 #include "core/units.hpp"
 #include "import/commit_mode.hpp"
 #include "postgres/client/conninfo.hpp"
@@ -106,6 +106,7 @@ std::vector<option_report> report_options(const repmgr_conf& conf,
     std::vector<std::string_view> known;
     for (const auto& row : repmgr_options()) known.push_back(row.key);
     std::vector<option_report> list;
+    std::size_t unknown = 0;
     for (auto& entry : conf.entries()) {
         const auto* row = find_option(entry.key);
         if (row != nullptr) {
@@ -113,11 +114,15 @@ std::vector<option_report> report_options(const repmgr_conf& conf,
                 {std::move(entry), row->becomes, std::string(row->to), std::string(row->text)});
             continue;
         }
-        const auto near = config::nearest(entry.key, known);
+        if (++unknown > config::problems_max) continue;
+        const auto near = config::nearest(to_lower(entry.key), known);
         warnings.push_back(complaint(
             entry, "repmgr has no such parameter" +
                        (near.empty() ? "" : fmt::format("; did you mean \"{}\"?", near))));
     }
+    if (unknown > config::problems_max)
+        warnings.push_back(fmt::format("{}: {} more parameters are unknown to repmgr", conf.file(),
+                                       unknown - config::problems_max));
     return list;
 }
 
@@ -177,8 +182,7 @@ result<chosen_setting> choose_failover(const repmgr_conf& conf) {
         return chosen_setting{"failover", "manual",
                               "not set in repmgr.conf, and repmgr's default is manual; to change "
                               "it, run \"replctl cluster settings failover automatic\""};
-    std::string value = entry->value;
-    for (char& c : value) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    const std::string value = to_lower(entry->value);
     if (value != "automatic" && value != "manual")
         return error{errc::configuration, fmt::format("invalid value in \"{}\"", entry->file),
                      complaint(*entry, fmt::format("found \"{}\", expected automatic or manual",

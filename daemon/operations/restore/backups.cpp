@@ -9,6 +9,8 @@
 #include <sstream>
 
 #include "config/command_line.hpp"
+#include "core/quoting.hpp"
+#include "core/utf8.hpp"
 #include "postgres/server/programs.hpp"
 
 namespace repld {
@@ -162,7 +164,7 @@ result<void> add_line(std::string_view line, std::vector<backup>& found) {
     const auto label = blank == std::string_view::npos ? blank : line.find_first_not_of(' ', blank);
     if (!whole || label == std::string_view::npos)
         return error{errc::io, "could not parse the list of backups",
-                     fmt::format("Invalid line: \"{}\".", std::string(line.substr(0, 200))),
+                     fmt::format("Invalid line: \"{}\".", utf8_head(line, 200)),
                      "Each line must contain the backup's end time in seconds since 1970, a space, "
                      "and the label for %b."};
     backup b;
@@ -323,8 +325,6 @@ std::optional<lsn> estimate_position(const std::vector<backup>& known, const res
 }
 
 using config::backup_tool;
-using postgres::shell_word;
-
 std::string list_line(const config::backup_section& tool) {
     const std::string name = shell_word(tool.name);
     switch (tool.tool) {
