@@ -16,10 +16,6 @@ def _read(*path):
         return file.read()
 
 
-def _keep(r, name, *path):
-    r.write(name, scrub.text(_read(*path)))
-
-
 def _roles(r):
     primary = r.lab.wait_healthy(90)
     return primary, next(host for host in r.lab.data_hosts() if host is not primary)
@@ -31,8 +27,8 @@ def slots_and_restart(r):
     primary.sql("select pg_create_physical_replication_slot('barman', true)")
     primary.sql("select pg_create_logical_replication_slot('debezium', 'pgoutput')", deadline=30)
     consumers.wait_for_copies(primary, "ready", "restart_required")
-    _keep(r, "state/slot-copies.standby", standby.dir, "state", "slot-copies")
-    _keep(r, "state/slot-copies.primary", primary.dir, "state", "slot-copies")
+    r.keep("state/slot-copies.standby", standby.dir, "state", "slot-copies")
+    r.keep("state/slot-copies.primary", primary.dir, "state", "slot-copies")
     with ThreadPoolExecutor(1) as pool:
         restart = pool.submit(primary.replctl, "cluster", "restart", limit=300)
         r.write("state/restart.json", scrub.text(wait_for(lambda: _read(primary.dir, "state", "restart.json"), 60, "its journal")))
@@ -50,15 +46,14 @@ def paused_reboot(r):
     primary.sql("alter system set max_connections = 90")
     primary.replctl("cluster", "pause")
     primary.stop_daemon(signal.SIGPWR, limit=60)
-    _keep(r, "state/paused-primary", primary.dir, "state", "paused-primary")
-    with open(os.path.join(primary.data, "global", "pg_control"), "rb") as file:
-        r.write("data/pg_control", scrub.hex_lines(file.read()))
+    r.keep("state/paused-primary", primary.dir, "state", "paused-primary")
+    r.keep("data/pg_control", primary.data, "global", "pg_control")
     r.lab.start_daemon(primary)
     wait_for(lambda: r.lab.primaries([primary]), 60, "it is the primary again")
     wait_for(lambda: primary.replctl("cluster", "resume", check=False).code == 0, 30, "the cluster is resumed")
     wait_for(lambda: standby.value("show max_connections") == "90", 90, "the standby's limit is raised")
-    _keep(r, "data/repld.limits", standby.data, "repld.limits")
-    _keep(r, "data/postgresql.auto.conf", standby.data, "postgresql.auto.conf")
+    r.keep("data/repld.limits", standby.data, "repld.limits")
+    r.keep("data/postgresql.auto.conf", standby.data, "postgresql.auto.conf")
     standby.sql("alter system set max_connections = 90")
 
 
@@ -75,16 +70,14 @@ def lost_rows(r):
     failover.rejoin()
     failover.script()
     for name, pattern in (("summary", "*.json"), ("rows", "*.rows")):
-        _keep(r, f"state/lost/{name}", *glob.glob(os.path.join(primary.dir, "state", "lost", pattern)))
-    if r.is_at_least(4):
-        wait_for(lambda: '"origin"' in _read(primary.dir, "state", "register.json"), 30, "the origin of its WAL is recorded")
-        r.keep_register(primary, "rewound")
-    if r.is_at_least(5):
-        r.keep_state(primary, "last-loss.json")
+        r.keep(f"state/lost/{name}", *glob.glob(os.path.join(primary.dir, "state", "lost", pattern)))
+    wait_for(lambda: '"origin"' in _read(primary.dir, "state", "register.json"), 30, "the origin of its WAL is recorded")
+    r.keep_register(primary, "rewound")
+    r.keep_state(primary, "last-loss.json")
 
 
 def clone(r):
-    """Of a standby whose pg_wal is a link, so that the journal has a linked directory. tap.c keeps the journal."""
+    """Of a standby whose pg_wal is a link, so that the journal has a linked directory."""
     _, standby = _roles(r)
     standby.stop_daemon()
     standby.stop_server()
@@ -94,7 +87,7 @@ def clone(r):
     r.lab.wait_healthy(90)
     standby.replctl("standby", "clone", "--yes", limit=120)
     r.lab.wait_healthy(90)
-    _keep(r, "data/pgdata.repld-clone-swap", f"{standby.data}.repld-clone-swap.kept")
+    r.keep_written("data", r"pgdata\.repld-clone-swap")
 
 
 def unfit(r):
@@ -126,8 +119,5 @@ def record(r):
         r.add(f"n{number}", number, postgres=consumers.SERVER)
     r.add("w", 9, role="witness")
     r.lab.start({**loss.SETTINGS, "slot_failover": "on"})
-    for step in (slots_and_restart, paused_reboot, lost_rows, clone):
+    for step in (slots_and_restart, paused_reboot, lost_rows, clone, unfit, unsent_events):
         step(r)
-    if r.is_at_least(4):
-        unfit(r)
-        unsent_events(r)

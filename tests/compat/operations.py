@@ -1,9 +1,9 @@
 """For record.py: a pooler, repairs, a stalled archiver, a restore and a major upgrade, with the state files that exist only meanwhile."""
 import contextlib
+import glob
 import json
 import os
 import sys
-import threading
 from concurrent.futures import ThreadPoolExecutor
 
 sys.path.append(os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "integration"))
@@ -13,35 +13,24 @@ import upgraded  # noqa: E402
 from lab import pooler  # noqa: E402
 from lab.lab import wait_for  # noqa: E402
 
-from . import answers, scrub  # noqa: E402
+from . import answers, scrub, traffic  # noqa: E402
 from .shapes import shape_of  # noqa: E402
 
-STATE_FILES = ("restored.json", "upgrade.json", "paused-poolers", "repld.yaml.upgraded", "other-slots")
+
+def keep_journals(r) -> None:
+    """The last version of each step."""
+    for path, content in traffic.files(r.tap):
+        if (name := os.path.basename(path)) in ("restored.json", "upgrade.json"):
+            r.write(f"state/{name}.{json.loads(content)['step']}", scrub.text(content.decode()))
 
 
-@contextlib.contextmanager
-def state_files(r):
-    """Keeps the last version of each state file, and of each step of a journal."""
-    seen, over = {}, threading.Event()
-
-    def watch():
-        while not over.wait(0.002):
-            for host in r.lab.data_hosts():
-                for name in STATE_FILES:
-                    with contextlib.suppress(FileNotFoundError), open(os.path.join(host.dir, "state", name),
-                                                                      encoding="utf-8") as file:
-                        text = file.read()
-                        if text:
-                            seen[f"{name}.{json.loads(text)['step']}" if name.endswith(".json") else name] = text
-    watcher = threading.Thread(target=watch)
-    watcher.start()
-    try:
-        yield
-    finally:
-        over.set()
-        watcher.join()
-    for name, text in seen.items():
-        r.write(f"state/{name}", scrub.text(text))
+def seed_head(host) -> str:
+    """The rest of the file is PostgreSQL's catalog: many megabytes."""
+    for path in glob.glob(f"{host.data}*/repld.seed"):
+        with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:
+            if (line := file.readline()).endswith(b"\n"):
+                return line.decode()
+    return ""
 
 
 def pooled_switchover(r):
@@ -100,7 +89,13 @@ def restore(r):
 
 def upgrade(r):
     primary = r.lab.primary()
-    primary.replctl("cluster", "upgrade", "--to", "17", "--bin-directory", upgraded.programs_of(17), limit=400)
+    with ThreadPoolExecutor(1) as pool:
+        command = pool.submit(primary.replctl, "cluster", "upgrade", "--to", "17", "--bin-directory", upgraded.programs_of(17),
+                              limit=400)
+        head = wait_for(lambda: seed_head(primary) or command.done(), 400, "the seed is written")
+        command.result()
+    assert isinstance(head, str), "the upgrade has written no seed"
+    r.write("data/repld.seed", head)
     r.lab.wait_healthy(240)
     r.keep_register(primary, "upgraded")
     r.keep_mark(primary, "upgraded")
@@ -115,11 +110,9 @@ def record(r):
         r.add(f"n{number}", number, **{**options, "postgres": {**options["postgres"], **sockets}})
     r.add("w", 9, role="witness")
     r.lab.start({"failover_limit": "off"})
-    with state_files(r):
-        pooled_switchover(r)
-        if r.is_at_least(4):
-            repairs(r)
-        if r.is_at_least(5):
-            stalled_archiver(r)
-        restore(r)
-        upgrade(r)
+    for step in (pooled_switchover, repairs, stalled_archiver, restore, upgrade, keep_journals):
+        step(r)
+    for name in ("paused-poolers", "repld.yaml.upgraded", "other-slots"):
+        r.keep_written("state", name)
+    r.keep_written("data", "base/repld.discarded")
+    r.keep_written("data", "repld.restored")

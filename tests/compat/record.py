@@ -1,9 +1,10 @@
 #!/usr/bin/python3
-"""Records files, messages and answers of a released commit's programs on real servers:
+"""Records files, messages and answers of the newest release's programs on real servers:
 
-    REPLD_BUILD=FOLDER tests/compat/record.py OUTPUT     FOLDER has the programs of that commit
+    REPLD_BUILD=FOLDER tests/compat/record.py OUTPUT [PART...]     FOLDER has the programs of that commit
 
 OUTPUT gets the files that README.md describes. Secrets and names of this machine are replaced.
+With --taps, the traffic of each part stays in that folder, so that a single part can be repeated.
 """
 import argparse
 import os
@@ -12,10 +13,11 @@ import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 
 sys.path[:0] = [os.path.dirname(os.path.dirname(os.path.abspath(__file__)))]
 
-from compat import answers, features, operations, scrub, traffic  # noqa: E402
+from compat import answers, features, leftovers, operations, scrub, traffic  # noqa: E402
 from lab import http, sandbox  # noqa: E402
 from lab.host import Host  # noqa: E402
 from lab.lab import Lab, wait_for  # noqa: E402
@@ -61,10 +63,25 @@ class Recorder:
             return containing in text and text
         self.write(f"state/{name}{suffix}", scrub.text(wait_for(content, 60, f"{host.name} has written {name}")).rstrip() + "\n")
 
-    def is_at_least(self, minor):
-        """Whether the release is 0.MINOR or later. Those before 0.4 all report 0.1.0."""
-        version = re.search(r"(\d+)\.(\d+)\.", self.lab["n1"].replctl("--version").out)
-        return (int(version[1]), int(version[2])) >= (0, minor)
+    def keep(self, name: str, *path: str) -> None:
+        """A file or a directory as it is now. A link becomes NAME.link, with its target."""
+        source = os.path.join(*path)
+        if os.path.islink(source):
+            self.write(f"{name}.link", scrub.text(os.readlink(source)))
+        elif os.path.isdir(source):
+            for entry in os.listdir(source):
+                self.keep(f"{name}/{entry}", source, entry)
+        else:
+            with open(source, "rb") as file:
+                self.write(name, scrub.stored(name, file.read()))
+
+    def keep_written(self, folder: str, pattern: str) -> None:
+        """Waits until a daemon has written files whose path ends with `pattern`, and keeps that end below `folder`."""
+        def written() -> dict[str, bytes]:
+            return {f"{folder}/{match[1]}": content for path, content in traffic.files(self.tap)
+                    if (match := re.search(f"/({pattern})$", path))}
+        for name, content in wait_for(written, 60, f"{pattern} is written").items():
+            self.write(name, scrub.stored(name, content))
 
     def keep_mark(self, host, name):
         with open(os.path.join(host.data, "repld.member"), encoding="utf-8") as file:
@@ -91,6 +108,10 @@ def build(r):
     lab.wait_healthy()
     r.keep_register(hosts[1], "trio")
     r.keep_register(hosts[3], "witness")
+    r.keep_state(hosts[1], "peers.json", containing='"w"')
+    for name in ("repld.yaml.accepted", "cluster.key.accepted", "pgpass"):
+        r.keep(f"state/{name}", hosts[1].dir, "state", name)
+    r.keep("data/repld.rules.conf", hosts[0].data, "repld.rules.conf")
 
 
 def people(r):
@@ -142,6 +163,7 @@ def faults(r):
     primary.replctl("cluster", "settings", "rejoin", "clone")
     r.lab.wait_healthy(90)
     r.keep_guard_file(primary, "guard.deadline")
+    r.keep("guard/guard.margin", primary.run_dir, "guard.margin")
     primary.stop_daemon(signal.SIGKILL)
     note = os.path.join(primary.run_dir, "guard.note")
     wait_for(lambda: os.path.exists(note), 30, "the guard has fenced")
@@ -170,7 +192,8 @@ def answers_of(r):
 def collect_traffic(r, taps):
     for host in r.lab.hosts.values():
         host.stop_daemon(limit=40)
-    shutil.copytree(r.tap, taps, dirs_exist_ok=True)
+    shutil.rmtree(taps, ignore_errors=True)
+    shutil.copytree(r.tap, taps)
 
 
 def basics(r):
@@ -182,19 +205,19 @@ def basics(r):
     r.keep_register(leaving, "left")
 
 
-def record_part(name, part, output, taps):
-    with Lab(name) as lab:
-        r = Recorder(lab, output)
-        part(r)
-        collect_traffic(r, taps)
+PARTS = {"basics": basics, "features": features.record, "operations": operations.record,
+         "archiving": leftovers.archiving, "keys": leftovers.keys, "certificates": leftovers.certificates}
 
 
-def record(output):
-    taps = os.path.join(sandbox.directory(), "taps")
-    record_part("record", basics, output, taps)
-    for name, part, command in (("features", features, "cluster lost"), ("operations", operations, "cluster upgrade")):
-        if command in answers.load(output, "commands.json"):
-            record_part(name, part.record, output, taps)
+def record(output: str, parts: list[str], taps: str) -> None:
+    for name in parts:
+        with Lab(name) as lab:
+            r = Recorder(lab, output)
+            PARTS[name](r)
+            collect_traffic(r, os.path.join(taps, name))
+        print(f"recorded {name}")
+    if set(os.listdir(taps)) != set(PARTS):
+        return
     messages, requests, packets = traffic.read(taps)
     write(output, "messages.json", answers.text(messages))
     write(output, "requests.json", answers.text(requests))
@@ -204,11 +227,16 @@ def record(output):
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("output")
-    output = os.path.abspath(parser.parse_args().output)
+    parser.add_argument("parts", nargs="*", metavar="part", help=f"{', '.join(PARTS)}; by default all")
+    parser.add_argument("--taps", type=os.path.abspath)
+    given = parser.parse_args()
+    if unknown := set(given.parts) - set(PARTS):
+        parser.error(f"unknown part {unknown.pop()}")
+    output = os.path.abspath(given.output)
     if not sandbox.mode():
-        os.makedirs(output, exist_ok=True)
-        return sandbox.run([sys.executable, "-B", os.path.abspath(__file__), output])
-    record(output)
+        return sandbox.run([sys.executable, "-B", os.path.abspath(__file__), output, *given.parts,
+                            *(["--taps", given.taps] if given.taps else [])])
+    record(output, given.parts or list(PARTS), given.taps or tempfile.mkdtemp(dir=sandbox.directory()))
     return 0
 
 

@@ -5,6 +5,9 @@ import re
 import socket
 
 SECRET = {"key", "password", "token"}
+# What replaces the last field of each line.
+SECRET_FILES = {"cluster.key.accepted": ["1" * 64], "other-keys": ["2" * 64, "3" * 64], "pgpass": ["secret"],
+                "pgpass.other": ["other"]}
 MACHINE = "0" * 32
 
 
@@ -23,6 +26,21 @@ def text(value):
     value = re.sub(r"/[\w./-]*/repld-lab-\w+", "/lab", value)
     # This set stays sorted, as repld writes it.
     return re.sub(r'(?<="own_names":\[)[^]]+', lambda names: ",".join(sorted(set(names[0].split(",")))), value)
+
+
+def stored(name: str, content: bytes) -> str:
+    """Any stored file. Of WAL only the name counts, and of PostgreSQL's configuration no comment."""
+    if name.endswith("pg_control"):
+        return hex_lines(content)
+    if re.search(r"/[0-9A-F]{24}(\.partial)?$", name):
+        return ""
+    value = text(content.decode())
+    if re.search(r"/(postgresql|pg_hba|pg_ident)\.conf$", name):
+        return re.sub(r"(?m)^\s*(#.*)?\n", "", value)
+    for file, instead in SECRET_FILES.items():
+        if name.endswith(file):
+            return "".join(re.sub(r"[^:\n]+$", instead[at], line) for at, line in enumerate(value.splitlines(keepends=True)))
+    return re.sub(r"(?s)-----BEGIN ([A-Z ]+)-----.*?-----END \1-----", r"<\1>", value)
 
 
 def values(value):

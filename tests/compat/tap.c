@@ -1,9 +1,11 @@
 /* Preloaded into repld, it writes down the messages among daemons where TLS does not hide them yet, and those of daemon
  * and guard. One file per process in $REPLD_TAP, a line per call: "out CONNECTION HEX", "in CONNECTION HEX",
- * "end CONNECTION", "guard (nil) HEX". It also keeps the journal of a clone's swap, which exists only
- * for a moment, as "JOURNAL.kept". */
+ * "end CONNECTION", "guard (nil) HEX".
+ * Many stored files exist only for a moment. repld renames each into place, which gives a line
+ * "file (nil) HEX" of its path, a zero byte and its content. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -48,13 +50,23 @@ void SSL_free(void *ssl) {
     NEXT("SSL_free", void (*)(void *))(ssl);
 }
 
-int unlink(const char *path) {
-    const char *suffix = strrchr(path, '-');
-    if (suffix == NULL || strcmp(suffix, "-swap") != 0)
-        return NEXT("unlink", int (*)(const char *))(path);
-    char kept[512];
-    snprintf(kept, sizeof kept, "%s.kept", path);
-    return rename(path, kept);
+static void note_file(const char *from, const char *to) {
+    enum { size_max = 256 * 1024 };
+    const size_t head = strlen(to) + 1;
+    unsigned char *bytes = malloc(head + size_max);
+    const int file = open(from, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    const ssize_t size = bytes == NULL || file < 0 ? -1 : read(file, bytes + head, size_max);
+    if (size >= 0 && size < size_max) {
+        memcpy(bytes, to, head);
+        note("file", NULL, bytes, (int)head + (int)size);
+    }
+    if (file >= 0) close(file);
+    free(bytes);
+}
+
+int rename(const char *from, const char *to) {
+    if (strcmp(program_invocation_short_name, "repld") == 0) note_file(from, to);
+    return NEXT("rename", int (*)(const char *, const char *))(from, to);
 }
 
 static void note_packet(int socket, const void *bytes, ssize_t count) {

@@ -1,6 +1,8 @@
-"""Reads the records of tap.c: one example of each kind and shape of message."""
+"""Reads the records of tap.c: one example of each kind and shape of message, and the files that were written."""
+import glob
 import json
 import os
+from collections.abc import Iterator
 
 from . import scrub
 from .shapes import merge, shape_of
@@ -12,6 +14,8 @@ def _frames(path):
     with open(path, encoding="ascii") as file:
         for line in file:
             kind, where, data = (line.rstrip("\n").split(" ") + [""])[:3]
+            if kind == "file":
+                continue
             if kind == "guard":
                 packets.append(data)
                 continue
@@ -47,10 +51,20 @@ def _keep_shortest(kept, name, value):
         kept[mark] = value
 
 
+def files(folder: str) -> Iterator[tuple[str, bytes]]:
+    """(path, content) of each version of each file; in order for one process. The daemons may still be writing."""
+    for name in sorted(os.listdir(folder), key=int):
+        with open(os.path.join(folder, name), encoding="ascii") as file:
+            for line in file:
+                if line.startswith("file ") and line.endswith("\n"):
+                    path, _, content = bytes.fromhex(line.split(" ")[2]).partition(b"\0")
+                    yield path.decode(), content
+
+
 def read(folder):
-    """(messages, requests with the shapes of their answers, packets between daemon and guard)"""
+    """(messages, requests with the shapes of their answers, packets between daemon and guard), of the parts in `folder`"""
     messages, requests, packets = {}, {}, {}
-    for name in sorted(os.listdir(folder)):
+    for name in sorted(glob.glob("*/*", root_dir=folder)):
         asked = {}
         for kind, where, frame in _frames(os.path.join(folder, name)):
             if kind == "guard":
