@@ -1,5 +1,7 @@
 // An upgraded daemon finds the traces of its predecessor: on disk, in the data directory, in the
 // run directory; and its guard, which lives through the upgrade.
+#include <fcntl.h>
+
 #include <iomanip>
 #include <sstream>
 
@@ -7,6 +9,7 @@
 #include "archive/archive_record.hpp"
 #include "config/upgraded_values.hpp"
 #include "events/metadata.hpp"
+#include "guard/deadline_file.hpp"
 #include "guard/note.hpp"
 #include "guard/record.hpp"
 #include "guard/wire.hpp"
@@ -35,40 +38,6 @@ using nlohmann::json;
 
 namespace {
 
-std::vector<std::byte> bytes_of(const std::string& hex) {
-    std::vector<std::byte> bytes;
-    for (std::size_t i = 0; i + 1 < hex.size(); i += 2)
-        bytes.push_back(static_cast<std::byte>(std::stoi(hex.substr(i, 2), nullptr, 16)));
-    return bytes;
-}
-
-std::vector<std::string> lines_of(const std::string& name) {
-    std::istringstream text(testing::released(name));
-    std::vector<std::string> lines;
-    for (std::string line; std::getline(text, line);) lines.push_back(line);
-    return lines;
-}
-
-// Reverses hex_lines() of scrub.py.
-std::vector<std::byte> released_bytes(const std::string& name) {
-    std::vector<std::byte> file;
-    for (const std::string& line : lines_of(name)) {
-        const auto row = line == "*" ? std::vector<std::byte>(64) : bytes_of(line);
-        file.insert(file.end(), row.begin(), row.end());
-    }
-    return file;
-}
-
-// The name of another file of the same commit.
-std::string same_release(const std::string& name, const std::string& other) {
-    return name.substr(0, name.find('/') + 1) + other;
-}
-
-void put_released(const std::filesystem::path& file, const std::string& content) {
-    std::filesystem::create_directories(file.parent_path());
-    std::ofstream(file, std::ios::binary) << content;
-}
-
 task<void> load_released(slot_store& store) {
     const bool loaded = co_await store.load();
     CHECK(loaded);
@@ -90,7 +59,7 @@ struct upgraded_node : test::fake_node {
     upgraded_node(const std::string& name, const char* file)
         : recorded(testing::released_json(name)) {
         config.paths.state = state.path();
-        put_released(state.path() / file, testing::released(name));
+        testing::put_released(state.path() / file, testing::released(name));
     }
 
     const json recorded;
@@ -127,11 +96,12 @@ TEST_CASE("compat: the mark in the data directory is read, byte for byte") {
 }
 
 TEST_CASE("compat: a guard that lives on is understood, and understands") {
-    const auto packets = lines_of(GENERATE(from_range(testing::released_files("guard/packets"))));
+    const auto packets =
+        testing::lines_of(GENERATE(from_range(testing::released_files("guard/packets"))));
     CHECK(packets.size() >= 5);
     for (const std::string& packet : packets) {
         INFO(packet);
-        const auto before = bytes_of(packet);
+        const auto before = testing::bytes_of(packet);
         const auto read = guard::decode(before);
         REQUIRE(std::holds_alternative<guard::message>(read));
         guard::packet out;
@@ -142,13 +112,27 @@ TEST_CASE("compat: a guard that lives on is understood, and understands") {
 
 TEST_CASE("compat: what a guard has written down is read") {
     const std::string name = GENERATE(from_range(testing::released_files("guard/guard.deadline")));
-    const auto file = released_bytes(name);
+    const auto file = testing::released_bytes(name);
     const auto record = guard::newest_record(file);
     REQUIRE(record);
     CHECK(record->armed_until);
     CHECK(record->data_directory.view().ends_with("pgdata"));
     for (const std::string& note : testing::released_files("guard/guard.note"))
         CHECK(guard::read_note(testing::released(note)));
+}
+
+TEST_CASE("compat: a new guard reads the margin of the daemon that still runs") {
+    const testing::released_lab lab(
+        GENERATE(from_range(testing::released_files("guard/guard.margin"))));
+    lab.put("guard/guard.margin", lab.at("run"));
+    duration::rep margin = 0;
+    pid_t writer = 0;
+    std::istringstream(lab.text("guard/guard.margin")) >> margin >> writer;
+    REQUIRE(margin > 0);
+    const platform::unique_fd run(::open(lab.at("run").c_str(), O_RDONLY | O_CLOEXEC));
+    guard::deadline_file file;
+    REQUIRE(file.open(run.get()));
+    CHECK(file.load_margin(writer).count() == margin);
 }
 
 TEST_CASE("compat: the journal of an interrupted operation is read, and written as before") {
@@ -181,7 +165,7 @@ TEST_CASE("compat: the record of slot copies is loaded whole") {
     const std::string name = GENERATE(from_range(testing::released_files("state/slot-copies")));
     INFO(name);
     const testing::temporary_directory state;
-    put_released(state.path() / "slot-copies", testing::released(name));
+    testing::put_released(state.path() / "slot-copies", testing::released(name));
     test::fake_node daemon;
     daemon.config.paths.state = state.path();
     slot_store store(daemon.services);
@@ -196,14 +180,14 @@ TEST_CASE("compat: a report of lost rows is read whole") {
     const json summary = testing::released_json(name);
     const std::string id = summary.at("id");
     const testing::temporary_directory reports;
-    put_released(reports.path() / (id + ".json"), testing::released(name));
+    testing::put_released(reports.path() / (id + ".json"), testing::released(name));
     const auto report = lost::read_report(reports.path(), id);
     REQUIRE(report);
     CHECK_THAT(testing::lost(summary, api::encode(*report)), Catch::Equals(""));
 
-    const std::string rows = same_release(name, "state/lost/rows");
+    const std::string rows = testing::same_release(name, "state/lost/rows");
     CHECK(testing::released(rows).size() == report->rows_bytes);
-    for (const std::string& line : lines_of(rows)) {
+    for (const std::string& line : testing::lines_of(rows)) {
         const auto row = api::decode<api::lost_row>(json::parse(line));
         REQUIRE(row);
         CHECK_THAT(testing::lost(json::parse(line), api::encode(*row)), Catch::Equals(""));
@@ -213,10 +197,10 @@ TEST_CASE("compat: a report of lost rows is read whole") {
 TEST_CASE("compat: the record of a paused primary matches its data") {
     const std::string name = GENERATE(from_range(testing::released_files("state/paused-primary")));
     const testing::temporary_directory root;
-    const auto control = released_bytes(same_release(name, "data/pg_control"));
-    put_released(root.path() / "pgdata/global/pg_control",
-                 {reinterpret_cast<const char*>(control.data()), control.size()});
-    put_released(root.path() / "paused-primary", testing::released(name));
+    const auto control = testing::released_bytes(testing::same_release(name, "data/pg_control"));
+    testing::put_released(root.path() / "pgdata/global/pg_control",
+                          {reinterpret_cast<const char*>(control.data()), control.size()});
+    testing::put_released(root.path() / "paused-primary", testing::released(name));
     test::fake_node daemon;
     daemon.config.paths.state = root.path();
     daemon.config.postgres.emplace().data_directory = root.path() / "pgdata";
@@ -234,9 +218,10 @@ TEST_CASE("compat: the record of a paused primary matches its data") {
 TEST_CASE("compat: a raised limit is taken back to the operator's value") {
     const std::string name = GENERATE(from_range(testing::released_files("data/repld.limits")));
     const testing::temporary_directory data;
-    put_released(data.path() / "postgresql.conf", "");
+    testing::put_released(data.path() / "postgresql.conf", "");
     for (const std::string file : {"repld.limits", "postgresql.auto.conf"})
-        put_released(data.path() / file, testing::released(same_release(name, "data/" + file)));
+        testing::put_released(data.path() / file,
+                              testing::released(testing::same_release(name, "data/" + file)));
     const auto changes = postgres::unneeded_overrides(data.path(), {});
     REQUIRE(changes);
     CHECK(*changes == postgres::setting_changes{{"max_connections", "70"}});
@@ -261,10 +246,10 @@ TEST_CASE("compat: the interrupted swap of a clone is undone, with its linked pg
     // The crash came when the old data and its WAL had been moved aside.
     for (const fs::path& file :
          {old / "global/old", staged / "global/new", old_wal / "old", staged_wal / "new"})
-        put_released(file, "");
+        testing::put_released(file, "");
     fs::create_directory_symlink(old_wal, old / "pg_wal");
     fs::create_directory_symlink(staged_wal, staged / "pg_wal");
-    put_released(staged.string() + "-swap", journal);
+    testing::put_released(staged.string() + "-swap", journal);
 
     REQUIRE(postgres::resume_clone_swap(live));
     CHECK(fs::exists(live / "global/old"));
@@ -316,7 +301,7 @@ TEST_CASE("compat: events that were not delivered are taken over") {
 }
 
 TEST_CASE("compat: an unfinished repair is read, and written as before") {
-    const std::string name = GENERATE(from_range(testing::released_files("state/repair.json")));
+    const std::string name = GENERATE(from_range(testing::released_files("state/repair.json.")));
     INFO(name);
     const upgraded_node daemon(name, "repair.json");
     const std::filesystem::path state = daemon.state.path();

@@ -3,6 +3,7 @@
 #include <map>
 #include <set>
 
+#include "api/dissolve.hpp"
 #include "api/doctor.hpp"
 #include "api/events.hpp"
 #include "api/failover.hpp"
@@ -51,6 +52,17 @@ json said_again(const json& body) {
     return body;
 }
 
+// The previous release adds a new member to `consecutive` later; this one lists all at once.
+json with_all_consecutive(json value) {
+    if (value.contains("consecutive")) {
+        value["consecutive"] = json::array();
+        for (const json& each : value.at("members")) value["consecutive"].push_back(each.at("id"));
+    } else if (value.is_object()) {
+        for (json& each : value) each = with_all_consecutive(each);
+    }
+    return value;
+}
+
 template <class Request>
 json asked_again(const json& arguments) {
     const auto read = api::decode<Request>(arguments, api::strictness::strict);
@@ -79,7 +91,8 @@ TEST_CASE("compat: every message between daemons is understood, and said as befo
             CHECK(testing::lost(read->body, net::encode_hello(*who)).empty());
         }
         if (read->type != net::envelope_type::message) continue;
-        CHECK(testing::lost(read->body, said_again(read->body)).empty());
+        CHECK_THAT(testing::lost(with_all_consecutive(read->body), said_again(read->body)),
+                   Catch::Equals(""));
         kinds.insert(read->body.contains("register")
                          ? read->body["register"]["kind"].get<std::string>()
                          : read->body.begin().key());
@@ -98,7 +111,8 @@ TEST_CASE("compat: every request between daemons is understood, and asked as bef
         leave_request, next_start_request, host_operation_request, rejoin_request, upstream_request,
         own_status_request, pause_poolers_request, prepare_poolers_request, resume_poolers_request,
         server_facts_request, final_slots_request, sync_slots_request, restart_standby_request,
-        switchover_request, unsent_wal_request, upgrade_facts_request, upgrade_seed_request>();
+        switchover_request, unsent_wal_request, upgrade_facts_request, upgrade_seed_request,
+        dissolve_node_request, rotation_step_request>();
     const std::string name = GENERATE(from_range(testing::released_files("requests.json")));
     const json requests = testing::released_json(name);
     for (const auto& [command, recorded] : requests.items()) {

@@ -8,9 +8,12 @@
 #include <string>
 #include <vector>
 
+#include <boost/algorithm/string/replace.hpp>
 #include <nlohmann/json.hpp>
 
 #include "catch.hpp"
+#include "platform/files.hpp"
+#include "unit/process/temporary_directory.hpp"
 
 namespace repld::testing {
 
@@ -39,6 +42,77 @@ inline std::string released(const std::string& name) {
 
 inline nlohmann::json released_json(const std::string& name) {
     return nlohmann::json::parse(released(name));
+}
+
+inline std::vector<std::byte> bytes_of(const std::string& hex) {
+    std::vector<std::byte> bytes;
+    for (std::size_t i = 0; i + 1 < hex.size(); i += 2)
+        bytes.push_back(static_cast<std::byte>(std::stoi(hex.substr(i, 2), nullptr, 16)));
+    return bytes;
+}
+
+inline std::vector<std::string> lines_of(const std::string& name) {
+    std::istringstream text(released(name));
+    std::vector<std::string> lines;
+    for (std::string line; std::getline(text, line);) lines.push_back(line);
+    return lines;
+}
+
+// Reverses hex_lines() of scrub.py.
+inline std::vector<std::byte> released_bytes(const std::string& name) {
+    std::vector<std::byte> file;
+    for (const std::string& line : lines_of(name)) {
+        const auto row = line == "*" ? std::vector<std::byte>(64) : bytes_of(line);
+        file.insert(file.end(), row.begin(), row.end());
+    }
+    return file;
+}
+
+// The name of another file of the same commit.
+inline std::string same_release(const std::string& name, const std::string& other) {
+    return name.substr(0, name.find('/') + 1) + other;
+}
+
+inline void put_released(const std::filesystem::path& file, const std::string& content) {
+    std::filesystem::create_directories(file.parent_path());
+    std::ofstream(file, std::ios::binary) << content;
+}
+
+// A temporary directory in place of "/lab", with the files of the commit that `name` is of.
+class released_lab {
+public:
+    explicit released_lab(const std::string& name) : commit_(same_release(name, "")) {}
+
+    [[nodiscard]] std::filesystem::path at(const std::string& path) const {
+        return std::filesystem::canonical(root_.path()) / path;
+    }
+    [[nodiscard]] std::string text(const std::string& name) const {
+        return boost::replace_all_copy(released(commit_ + name), "/lab/", at("").string());
+    }
+    // Puts a file or a directory of the commit into `folder`, and undoes Recorder.keep().
+    void put(const std::string& name, const std::filesystem::path& folder) const {
+        namespace fs = std::filesystem;
+        const fs::path from = fs::path(REPLD_RELEASED) / commit_ / name;
+        const fs::path to = folder / from.filename();
+        fs::create_directories(folder);
+        if (fs::is_directory(from)) {
+            for (const auto& entry : fs::directory_iterator(from))
+                put(name + "/" + entry.path().filename().string(), to);
+        } else if (name.ends_with(".link")) {
+            fs::create_symlink(text(name), folder / from.stem());
+        } else {
+            put_released(to, text(name));
+            fs::permissions(to, fs::perms::owner_read | fs::perms::owner_write);
+        }
+    }
+
+private:
+    temporary_directory root_;
+    std::string commit_;
+};
+
+inline std::string content_of(const std::filesystem::path& file) {
+    return platform::read_file(file, std::size_t{1} << 20U).value_or("(unreadable)");
 }
 
 // The first place of `now` that an older reader misses or finds changed, or "". More members of

@@ -62,4 +62,7 @@ repld_unit(daemon
   upgrade_steps_test.cpp
   witness_folder_test.cpp
   ../net/authority.cpp ../../compat/files_test.cpp ../../compat/messages_test.cpp
+  ../../compat/archive_files_test.cpp ../../compat/data_files_test.cpp ../../compat/host_files_test.cpp
   replay_pursuit_test.cpp)
+# For tests/compat: replctl and the guard read stored files, too.
+target_link_libraries(unit_daemon PRIVATE repld_cli repld_guard_program)
