@@ -3,6 +3,7 @@
 #include "postgres/clone/repair.hpp"
 #include "postgres/clone/staging.hpp"
 #include "postgres/format/list_note.hpp"
+#include "postgres/rewind/rewind_marker.hpp"
 #include "postgres/rewind/rewind_undo.hpp"
 #include "postgres/upgrade/upgrade_seed.hpp"
 #include "released.hpp"
@@ -97,6 +98,30 @@ TEST_CASE("compat: after an interrupted repair in place, configuration and links
     CHECK(fs::read_symlink(lab.at("data/pg_wal")) == lab.text("state/repair-links/pg_wal.link"));
     REQUIRE(postgres::forget_repair(state));
     CHECK(fs::is_empty(state));
+}
+
+TEST_CASE("compat: logs and links that were set aside return") {
+    const testing::released_lab lab(
+        GENERATE(from_range(testing::released_files("data/pgdata.repld-logs/"))));
+    lab.put("data/pgdata.repld-logs", lab.at(""));
+    lab.put("data/pgdata.repld-links", lab.at(""));
+    const fs::path data = lab.at("pgdata");
+    REQUIRE(postgres::bring_logs_back(data));
+    REQUIRE(postgres::bring_links_back(data));
+    CHECK(testing::content_of(data / "log/server") == "line\n");
+    CHECK(fs::read_symlink(data / "linked.conf") ==
+          lab.text("data/pgdata.repld-links/linked.conf.link"));
+}
+
+TEST_CASE("compat: the same clone command continues with its earlier copy") {
+    const testing::released_lab lab(
+        GENERATE(from_range(testing::released_files("data/pgdata.repld-clone-by"))));
+    lab.put("data/pgdata.repld-clone-by", lab.at(""));
+    const fs::path copied = lab.at("pgdata.repld-clone/PG_VERSION");
+    testing::put_released(copied, "15\n");
+    const std::string command = "cp -a " + lab.at("archiving/backups/first/. %d").string();
+    REQUIRE(postgres::make_clone_place(lab.at("pgdata"), command));
+    CHECK(fs::exists(copied));
 }
 
 TEST_CASE("compat: discarded data is recognized") {

@@ -229,8 +229,8 @@ TEST_CASE("compat: a raised limit is taken back to the operator's value") {
 
 TEST_CASE("compat: the interrupted swap of a clone is undone, with its linked pg_wal") {
     namespace fs = std::filesystem;
-    std::string journal =
-        testing::released(GENERATE(from_range(testing::released_files("data/pgdata.repld-clone"))));
+    std::string journal = testing::released(
+        GENERATE(from_range(testing::released_files("data/pgdata.repld-clone-swap"))));
     const testing::temporary_directory root;
     const std::string here = fs::canonical(root.path());
     for (auto at = journal.find("\"/lab/"); at != std::string::npos; at = journal.find("\"/lab/"))

@@ -1,4 +1,4 @@
-"""For record.py: the files of a rewind, of archiving and the gate, of a repair in place, and keys and certificates."""
+"""For record.py: the files of a rewind, of archiving and the gate, of clones by a command, and keys and certificates."""
 from __future__ import annotations
 
 import os
@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 sys.path.append(os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "integration"))
 
 import restorable  # noqa: E402
-from hosts import folder  # noqa: E402
 from lab import loss  # noqa: E402
 from lab.host import Host  # noqa: E402
 from lab.lab import wait_for  # noqa: E402
@@ -27,6 +26,7 @@ def rewind(r: Recorder) -> Host:
     old = r.lab.primary()
     with open(os.path.join(old.dir, "stall"), "w", encoding="ascii"):
         pass
+    old.run("sh", "-c", f"touch {old.dir}/linked.conf && ln -s {old.dir}/linked.conf {old.data}")
     for _ in range(2):
         old.sql("select pg_logical_emit_message(true, 'lab', ''), pg_switch_wal()")
     failover = loss.Loss(r.lab)
@@ -36,6 +36,7 @@ def rewind(r: Recorder) -> Host:
     for pattern in ("rewind-under-way", "rewind-config/.+", "rewind-undo/.+", "rewind-unarchived", "rewound",
                     "archiving/[^/]+"):
         r.keep_written("state", pattern)
+    r.keep_written("data", "pgdata.repld-links/.+")
     r.keep("state/divergent", old.dir, "state", "divergent")
     copies = os.path.join(old.dir, "state", "unarchived")
     wait_for(lambda: any("." not in name for name in os.listdir(copies)) if os.path.isdir(copies) else False, 60, "WAL is copied")
@@ -53,8 +54,8 @@ def gate(r: Recorder, standby: Host) -> None:
     r.keep("gate/auto.conf.own", standby.data, "postgresql.auto.conf")
 
 
-def repair_in_place(r: Recorder, standby: Host) -> None:
-    """With a linked pg_wal. The command copies the state directory's files while they exist."""
+def clones_by_command(r: Recorder, standby: Host) -> None:
+    """In place, with a linked pg_wal, and then beside. The first command copies repld's files while they exist."""
     standby.stop_daemon()
     standby.stop_server()
     wal = os.path.join(standby.data, "pg_wal")
@@ -62,12 +63,17 @@ def repair_in_place(r: Recorder, standby: Host) -> None:
     r.lab.start_daemon(standby)
     r.lab.wait_healthy(90)
     restorable.back_up(r.lab, "first")
-    kept = folder(r.lab, "kept")
-    command = (f"touch work && cp -a {standby.dir}/state/repair-* {kept} && rm -rf %d/base %d/global %d/pg_wal && "
-               f"cp -a {r.lab.dir}/backups/first/. %d")
+    standby.run("sh", "-c", f"mkdir -p {standby.data}/log && echo line > {standby.data}/log/server")
+    state, data = restorable.folder(r.lab, "state"), restorable.folder(r.lab, "data")
+    restore = f"cp -a {r.lab.dir}/backups/first/. %d"
+    command = (f"touch work && cp -a {standby.dir}/state/repair-* {state} && cp -a {standby.data}.repld-logs {data} && "
+               f"rm -rf %d/base %d/global %d/pg_wal && {restore}")
     standby.replctl("standby", "clone", "--yes", "--in-place", "--command", command, limit=240)
-    r.keep("state", kept)
+    r.keep("state", state)
+    r.keep("data", data)
     r.lab.wait_healthy(90)
+    standby.replctl("standby", "clone", "--yes", "--command", restore, limit=240)
+    r.keep_written("data", "pgdata.repld-clone-by")
 
 
 def archiving(r: Recorder) -> None:
@@ -86,7 +92,7 @@ def archiving(r: Recorder) -> None:
     r.keep_written("state", "taken-from-archiver/.+")
     os.unlink(os.path.join(old.dir, "stall"))
     r.lab.wait_healthy(90)
-    repair_in_place(r, old)
+    clones_by_command(r, old)
 
 
 def keys(r: Recorder) -> None:

@@ -2,7 +2,7 @@
  * and guard. One file per process in $REPLD_TAP, a line per call: "out CONNECTION HEX", "in CONNECTION HEX",
  * "end CONNECTION", "guard (nil) HEX".
  * Many stored files exist only for a moment. repld renames each into place, which gives a line
- * "file (nil) HEX" of its path, a zero byte and its content. */
+ * "file (nil) HEX" of its path, a zero byte and its content; for a link, of PATH.link and its target. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -52,14 +52,12 @@ void SSL_free(void *ssl) {
 
 static void note_file(const char *from, const char *to) {
     enum { size_max = 256 * 1024 };
-    const size_t head = strlen(to) + 1;
-    unsigned char *bytes = malloc(head + size_max);
+    char *bytes = malloc(strlen(to) + sizeof ".link" + size_max);
+    if (bytes == NULL) return;
     const int file = open(from, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
-    const ssize_t size = bytes == NULL || file < 0 ? -1 : read(file, bytes + head, size_max);
-    if (size >= 0 && size < size_max) {
-        memcpy(bytes, to, head);
-        note("file", NULL, bytes, (int)head + (int)size);
-    }
+    const int head = sprintf(bytes, file < 0 ? "%s.link" : "%s", to) + 1;
+    const ssize_t size = file < 0 ? readlink(from, bytes + head, size_max) : read(file, bytes + head, size_max);
+    if (size >= 0 && size < size_max) note("file", NULL, (unsigned char *)bytes, head + (int)size);
     if (file >= 0) close(file);
     free(bytes);
 }
