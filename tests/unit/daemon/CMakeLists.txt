@@ -65,4 +65,6 @@ repld_unit(daemon
   ../../compat/archive_files_test.cpp ../../compat/data_files_test.cpp ../../compat/host_files_test.cpp
   replay_pursuit_test.cpp)
 # For tests/compat: replctl and the guard read stored files, too.
-target_link_libraries(unit_daemon PRIVATE repld_cli repld_guard_program)
+target_link_libraries(unit_daemon PRIVATE repld_cli)
+target_sources(unit_daemon PRIVATE ${PROJECT_SOURCE_DIR}/daemon/guard/deadline_file.cpp)
+set_source_files_properties(${PROJECT_SOURCE_DIR}/daemon/guard/deadline_file.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
