@@ -1,9 +1,11 @@
 /* Preloaded into repld, it writes down the messages among daemons where TLS does not hide them yet, and those of daemon
  * and guard. One file per process in $REPLD_TAP, a line per call: "out CONNECTION HEX", "in CONNECTION HEX",
- * "end CONNECTION", "guard (nil) HEX". It also keeps the journal of a clone's swap, which exists only
- * for a moment, as "JOURNAL.kept". */
+ * "end CONNECTION", "guard (nil) HEX".
+ * Many stored files exist only for a moment. repld renames each into place, which gives a line
+ * "file (nil) HEX" of its path, a zero byte and its content; for a link, of PATH.link and its target. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -48,13 +50,21 @@ void SSL_free(void *ssl) {
     NEXT("SSL_free", void (*)(void *))(ssl);
 }
 
-int unlink(const char *path) {
-    const char *suffix = strrchr(path, '-');
-    if (suffix == NULL || strcmp(suffix, "-swap") != 0)
-        return NEXT("unlink", int (*)(const char *))(path);
-    char kept[512];
-    snprintf(kept, sizeof kept, "%s.kept", path);
-    return rename(path, kept);
+static void note_file(const char *from, const char *to) {
+    enum { size_max = 256 * 1024 };
+    char *bytes = malloc(strlen(to) + sizeof ".link" + size_max);
+    if (bytes == NULL) return;
+    const int file = open(from, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    const int head = sprintf(bytes, file < 0 ? "%s.link" : "%s", to) + 1;
+    const ssize_t size = file < 0 ? readlink(from, bytes + head, size_max) : read(file, bytes + head, size_max);
+    if (size >= 0 && size < size_max) note("file", NULL, (unsigned char *)bytes, head + (int)size);
+    if (file >= 0) close(file);
+    free(bytes);
+}
+
+int rename(const char *from, const char *to) {
+    if (strcmp(program_invocation_short_name, "repld") == 0) note_file(from, to);
+    return NEXT("rename", int (*)(const char *, const char *))(from, to);
 }
 
 static void note_packet(int socket, const void *bytes, ssize_t count) {

@@ -62,4 +62,9 @@ repld_unit(daemon
   upgrade_steps_test.cpp
   witness_folder_test.cpp
   ../net/authority.cpp ../../compat/files_test.cpp ../../compat/messages_test.cpp
+  ../../compat/archive_files_test.cpp ../../compat/data_files_test.cpp ../../compat/host_files_test.cpp
   replay_pursuit_test.cpp)
+# For tests/compat: replctl and the guard read stored files, too.
+target_link_libraries(unit_daemon PRIVATE repld_cli)
+target_sources(unit_daemon PRIVATE ${PROJECT_SOURCE_DIR}/daemon/guard/deadline_file.cpp)
+set_source_files_properties(${PROJECT_SOURCE_DIR}/daemon/guard/deadline_file.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
