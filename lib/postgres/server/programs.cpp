@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <fstream>
 
+#include "core/utf8.hpp"
 #include "logging/redact.hpp"
 
 namespace repld::postgres {
@@ -29,12 +30,6 @@ task<result<void>> run_program(process::command what, std::string purpose, durat
     co_return result<void>();
 }
 
-std::string shell_word(std::string_view text) {
-    std::string word = "'";
-    for (const char c : text) word += c == '\'' ? "'\\''" : std::string(1, c);
-    return word + "'";
-}
-
 std::string file_tail(const std::filesystem::path& file, std::size_t bytes) {
     std::ifstream in(file, std::ios::binary | std::ios::ate);
     if (!in) return {};
@@ -43,7 +38,7 @@ std::string file_tail(const std::filesystem::path& file, std::size_t bytes) {
     std::string text(bytes, '\0');
     in.read(text.data(), static_cast<std::streamsize>(bytes));
     text.resize(static_cast<std::size_t>(in.gcount()));
-    return text;
+    return valid_utf8(text);
 }
 
 }  // namespace repld::postgres

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/quoting.hpp"
 #include "logging/redact.hpp"
 #include "platform/files.hpp"
 #include "postgres/client/conninfo.hpp"
