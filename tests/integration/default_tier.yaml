@@ -14,6 +14,7 @@ failover:
   - test_failover.py::test_crash_failover
   - test_failover.py::test_a_primary_that_is_lost_with_unsent_wal_is_rewound
   - test_failover.py::test_primary_host_loses_power
+  - test_jobs.py::test_jobs_that_hang_delay_no_failover
   # Two writers: a primary that is cut off, or has lost its majority.
   - test_partition.py::test_primary_is_cut_off_and_comes_back[sync-drop]
   - test_partition.py::test_primary_is_cut_off_and_comes_back[async-drop]
