@@ -9,7 +9,7 @@
 
 #include "async/asio.hpp"
 #include "core/result.hpp"
-#include "postgres/server/server.hpp"
+#include "postgres/server/server_controller.hpp"
 #include "services/events.hpp"
 
 namespace repld {
@@ -29,7 +29,7 @@ public:
     };
 
     // The references outlive this object.
-    login_probe(const asio::any_io_executor& executor, postgres::local_server& server,
+    login_probe(const asio::any_io_executor& executor, postgres::server_controller& server,
                 event_service& events, std::function<moment()> now)
         : server_(server), events_(events), now_(std::move(now)), timer_(executor) {}
 
@@ -44,7 +44,7 @@ public:
 private:
     void report(diagnostic found);
 
-    postgres::local_server& server_;
+    postgres::server_controller& server_;
     event_service& events_;
     std::function<moment()> now_;
     asio::steady_timer timer_;

@@ -194,9 +194,9 @@ task<result<postgres::finished_copy>> server_copies::copy_with(clone_wish& wish)
 
 // A server that is behind goes on while the copy is made.
 task<result<void>> server_copies::check_replayed(lsn end) {
-    const auto behind = co_await server_.query_value(
+    const auto behind = co_await server_.failover_query(
         fmt::format("SELECT (pg_catalog.pg_last_wal_replay_lsn() < '{}')::text", to_string(end)),
-        check_replayed_limit);
+        check_replayed_limit, postgres::disk_wait::never);
     if (!behind || *behind != "true") co_return result<void>{};
     error why{errc::refused, "the standby has not replayed all WAL of the old primary"};
     why.detail = fmt::format("The old primary's WAL ends at {}.", to_string(end));

@@ -609,7 +609,8 @@ task<void> server_host::after_promotion() {
     // A base backup made by hand would inherit it.
     if (last_.core.state == server_state::primary) {
         const auto reset =
-            co_await server_.query_value("ALTER SYSTEM RESET primary_slot_name", forget_slot_limit);
+            co_await server_.failover_query("ALTER SYSTEM RESET primary_slot_name",
+                                            forget_slot_limit, postgres::disk_wait::possible);
         if (!reset)
             context_.events.log.warning(fmt::format(
                 "could not reset primary_slot_name on the primary: {}", reset.error().message));

@@ -45,7 +45,8 @@ task<bool> server_rejoin::must_restart_to_stream() {
     if (last_.by_files || last_.receive.valid()) co_return false;
     if (last_.server_version < only_a_crash_resets_statistics)
         co_return server_.started_after_primary_crash();
-    const auto answer = co_await server_.query_value(crashed_on_timeline_sql, cut_off_limit);
+    const auto answer = co_await server_.failover_query(crashed_on_timeline_sql, cut_off_limit,
+                                                        postgres::disk_wait::possible);
     const cluster_state* const state = context_.cluster.state();
     if (!answer || *answer == "0" || state == nullptr) co_return false;
     const unsigned long checkpoint = std::strtoul(answer->c_str(), nullptr, 10);

@@ -67,11 +67,11 @@ task<void> server_sessions::free_walsenders(postgres::observation seen,
                                             postgres::member_names members) {
     for (const postgres::sender_facts& sender : postgres::walsenders_in_the_way(seen, members)) {
         // The session may have begun to commit since the look.
-        const auto ended = co_await server_.query_value(
+        const auto ended = co_await server_.failover_query(
             fmt::format("SELECT pg_terminate_backend(pid) FROM pg_stat_get_activity({}) WHERE "
                         "backend_type = 'walsender' AND wait_event IS DISTINCT FROM 'SyncRep'",
                         sender.pid),
-            sessions_limit);
+            sessions_limit, postgres::disk_wait::never);
         if (!ended) co_return;
         if (*ended == "t")
             events_.log.warning(fmt::format(
@@ -82,12 +82,11 @@ task<void> server_sessions::free_walsenders(postgres::observation seen,
 }
 
 task<void> server_sessions::forget_upstream() {
+    constexpr duration clear_limit = std::chrono::seconds(5);
     constexpr duration retry_interval = std::chrono::minutes(1);
     if (platform::boot_now() < forget_upstream_at_) co_return;
     forget_upstream_at_ = platform::boot_now() + retry_interval;
-    postgres::setting_changes changes;
-    changes["primary_conninfo"] = "";
-    const auto cleared = co_await server_.change_settings(std::move(changes));
+    const auto cleared = co_await server_.clear_primary_conninfo(clear_limit);
     if (!cleared)
         events_.log.warning(fmt::format("could not clear primary_conninfo on the primary: {}",
                                         cleared.error().message));

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "async/asio.hpp"
-#include "postgres/server/server.hpp"
+#include "postgres/server/server_controller.hpp"
 #include "services/events.hpp"
 
 namespace repld {
@@ -10,7 +10,7 @@ namespace repld {
 class server_sessions {
 public:
     // The references outlive this object.
-    server_sessions(postgres::local_server& server, event_service& events)
+    server_sessions(postgres::server_controller& server, event_service& events)
         : server_(server), events_(events) {}
 
     // R31: a statement of the daemon before this one may lie unread in a session.
@@ -28,7 +28,7 @@ public:
 private:
     [[nodiscard]] task<bool> try_to_end(duration limit);
 
-    postgres::local_server& server_;
+    postgres::server_controller& server_;
     event_service& events_;
     bool may_linger_ = false;
     boot_time forget_upstream_at_{};

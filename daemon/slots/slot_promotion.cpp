@@ -101,15 +101,13 @@ void slot_promotion::add_commands(command_table& table) {
     table.add<api::final_slots_request>(&slot_promotion::final_position, this);
 }
 
-// Empty: there is none.
-task<std::string> slot_promotion::restart_risk(std::int64_t replay_bytes_max) {
-    std::string sql = fmt::format(restart_risk_sql, replay_bytes_max);
-    const auto answer = co_await server_->instance().query_value(std::move(sql), look_limit);
+// From the answer to restart_risk_sql. Empty: there is none.
+std::string slot_promotion::restart_risk(const result<std::string>& answer) {
     std::string risk = answer ? *answer : answer.error().message;
     if (!risk.empty())
         events_.log.warning(
             fmt::format("not restarting PostgreSQL to load replication slots: {}", risk));
-    co_return risk;
+    return risk;
 }
 
 // Replay writes the mapping files of a catalog rewrite, and without a logical slot the next
@@ -126,7 +124,9 @@ task<void> slot_promotion::stage_own_mappings() {
 }
 
 task<result<api::no_fields>> slot_promotion::restart_to_load() {
-    const std::string risk = co_await restart_risk(INT64_MAX);
+    std::string sql = fmt::format(restart_risk_sql, INT64_MAX);
+    const auto answer = co_await server_->instance().query_value(std::move(sql), look_limit);
+    const std::string risk = restart_risk(answer);
     if (!risk.empty())
         co_return error{errc::refused, fmt::format("the standby cannot be restarted: {}", risk)};
     co_await stage_own_mappings();
@@ -291,8 +291,10 @@ task<void> slot_promotion::drop_overtaken_copies(lsn wal_end) {
 }
 
 task<result<void>> slot_promotion::load_before_promotion(postgres::server_controller& server) {
-    const std::string risk = co_await restart_risk(promotion_replay_bytes_max);
-    if (!risk.empty()) co_return result<void>{};
+    std::string sql = fmt::format(restart_risk_sql, promotion_replay_bytes_max);
+    const auto answer =
+        co_await server.failover_query(std::move(sql), look_limit, postgres::disk_wait::possible);
+    if (!restart_risk(answer).empty()) co_return result<void>{};
     co_await stage_own_mappings();
     // A fast shutdown waits for its restartpoint however long that takes. After this one it has
     // nothing left to write.

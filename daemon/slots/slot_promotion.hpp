@@ -40,7 +40,7 @@ private:
 
     task<void> ask_former_primary();
     task<void> expect_left_slots();
-    task<std::string> restart_risk(std::int64_t replay_bytes_max);
+    std::string restart_risk(const result<std::string>& answer);
     task<void> stage_own_mappings();
     task<result<void>> load_before_promotion(postgres::server_controller& server);
     task<void> drop_overtaken_copies(lsn wal_end);

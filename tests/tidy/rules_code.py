@@ -39,6 +39,9 @@ SERVER_BORROWERS = (
     "daemon/lost/extraction.hpp", "daemon/lost/temporary_server.hpp", "daemon/slots/slot_promotion.",
 )
 
+SESSION_HEADERS = ("postgres/server/server_link.hpp", "postgres/server/server_state.hpp")
+FAILOVER_QUERIERS = ("daemon/server/", "daemon/slots/slot_promotion.cpp")
+
 FORBIDDEN = [
     (re.compile(r"\bsleep_(for|until)\b|\bu?sleep\s*\(|\bnanosleep\s*\("), "blocks the event loop; wait on a timer"),
     (re.compile(r"\bstd::system\s*\(|(?<![\w:.>])(?:::)?system\s*\("), "no shell; lib/process starts programs"),
@@ -113,6 +116,17 @@ def server_has_one_owner(tree):
         for line, text in enumerate(tree.text(path).split("\n"), 1):
             if found := ROLE_CHANGE.search(text):
                 yield Finding(path, line, "server-owner", f"{found[0]}: ask the core, with server_service::change()")
+
+
+def failover_has_its_own_session(tree):
+    """Outside of lib/postgres, the failover's SQL session is reached by failover_query() alone, on the failover's path."""
+    for path in tree.having(CPP, ["daemon/", "cli/"]):
+        for line, _, name in includes(tree, path):
+            if name in SESSION_HEADERS:
+                yield Finding(path, line, "failover-session", f'"{name}" is internal to lib/postgres/server')
+        for line, text in tree.lines(path):
+            if re.search(r"\bkept_link\b", text) or "failover_query" in text and not path.startswith(FAILOVER_QUERIERS):
+                yield Finding(path, line, "failover-session", "a feature uses local_server::query_value()")
 
 
 def includes_go_one_way(tree):
@@ -249,4 +263,5 @@ def long_functions(tree):
 
 RULES = [core_is_pure, node_has_one_door, server_has_one_owner, includes_go_one_way, daemon_has_layers,
          programs_are_apart, asio_has_one_door, forbidden_calls, awaits_stand_apart, headers_have_pragma_once,
-         lines_fit, files_are_short, functions_are_short, wording_decides_nothing, repairs_have_one_adviser]
+         lines_fit, files_are_short, functions_are_short, wording_decides_nothing, repairs_have_one_adviser,
+         failover_has_its_own_session]

@@ -48,6 +48,11 @@ class Code(RuleTest):
         self.write("daemon/probes/a.cpp", "server->stop();\nserver_controller& own;\nserver->borrow([](auto& s) {});\n")
         self.assertEqual(self.found(rules_code.server_has_one_owner), ["daemon/probes/a.cpp:2", "daemon/probes/a.cpp:3"])
 
+    def test_features_stay_out_of_the_failovers_session(self):
+        self.write("daemon/server/a.cpp", "server.failover_query(sql);\n")
+        self.write("daemon/probes/a.cpp", '#include "postgres/server/server_link.hpp"\nserver.query_value(sql);\ns.failover_query(sql);\n')
+        self.assertEqual(self.found(rules_code.failover_has_its_own_session), ["daemon/probes/a.cpp:1", "daemon/probes/a.cpp:3"])
+
     def test_folders_of_lib_form_no_cycle(self):
         self.write("lib/storage/a.hpp", '#include "process/b.hpp"\n')
         self.write("lib/process/b.hpp", '#include "async/spawn.hpp"\n')

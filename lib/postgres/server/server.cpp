@@ -13,6 +13,14 @@
 #include "process/proc_table.hpp"
 
 namespace repld::postgres {
+namespace {
+
+result<std::string> first_value(const result<row_set>& rows) {
+    if (!rows) return rows.error();
+    return rows->at(0, std::size_t{0}).value_or("");
+}
+
+}  // namespace
 
 std::string slot_name(node_id id) {
     return fmt::format("repld_{}", id);
@@ -33,26 +41,46 @@ const server_settings& local_server::settings() const noexcept {
 
 task<result<std::string>> local_server::query_value(std::string sql, duration limit) {
     const auto held = state_;
-    auto rows = co_await held->statement_until(std::move(sql), platform::boot_now() + limit);
-    if (!rows) co_return std::move(rows).error();
-    co_return rows->at(0, std::size_t{0}).value_or("");
+    // It may wait for the disk, or behind a statement that does.
+    const boot_time deadline = platform::boot_now() + std::max(limit, settings().disk_allowance());
+    const auto rows = co_await held->feature_link.statement_until(std::move(sql), deadline);
+    co_return first_value(rows);
 }
 
-task<result<void>> local_server::check_login(duration limit) {
+task<result<std::string>> server_controller::failover_query(std::string sql, duration limit,
+                                                            disk_wait waits) {
+    const auto held = state_;
+    const boot_time deadline = platform::boot_now() + limit;
+    if (waits == disk_wait::possible) {
+        const auto rows = co_await held->link.disk_statement_until(std::move(sql), deadline);
+        co_return first_value(rows);
+    }
+    const auto rows = co_await held->link.statement_until(std::move(sql), deadline);
+    co_return first_value(rows);
+}
+
+task<result<void>> server_controller::clear_primary_conninfo(duration limit) {
+    const auto held = state_;
+    setting_changes changes;
+    changes["primary_conninfo"] = "";
+    co_return co_await held->running.change(std::move(changes), platform::boot_now() + limit);
+}
+
+task<result<void>> server_controller::check_login(duration limit) {
     const auto held = state_;
     co_return co_await held->link.check_login(limit);
 }
 
-void local_server::watch(std::function<void()> on_death) {
+void server_controller::watch(std::function<void()> on_death) {
     state_->death.on_death = std::move(on_death);
 }
 
-void local_server::watch_files(std::function<void()> on_change) {
+void server_controller::watch_files(std::function<void()> on_change) {
     state_->stream_end.on_death = on_change;
     state_->file_events.on_change = std::move(on_change);
 }
 
-bool local_server::sees_files() const noexcept {
+bool server_controller::sees_files() const noexcept {
     return state_->file_events.is_armed();
 }
 
@@ -63,6 +91,7 @@ void server_controller::move_to(std::filesystem::path data_directory,
     state_->config_file.clear();
     state_->file_events.stop();
     state_->link.forget_version();
+    state_->feature_link.forget_version();
 }
 
 task<result<void>> local_server::on_disk(std::function<result<void>()> work, duration limit) {
@@ -114,7 +143,8 @@ task<result<rule_effect>> server_controller::set_commit_rule(commit_rule rule, m
 
 // R21: another server that uses the name of a member, for example after its configuration was
 // copied. PostgreSQL counts its confirmations as the member's.
-task<result<std::string>> local_server::terminate_duplicate_walsenders(node_id id, duration limit) {
+task<result<std::string>> server_controller::terminate_duplicate_walsenders(node_id id,
+                                                                            duration limit) {
     const auto held = state_;
     const auto named = held->members.find(id);
     if (named == held->members.end()) co_return std::string();
@@ -134,7 +164,7 @@ task<result<std::string>> local_server::terminate_duplicate_walsenders(node_id i
     co_return ended->text(0, "places");
 }
 
-task<result<unsigned>> local_server::end_earlier_sessions(duration limit) {
+task<result<unsigned>> server_controller::end_earlier_sessions(duration limit) {
     const auto held = state_;
     const boot_time deadline = platform::boot_now() + limit;
     constexpr duration sessions_poll_interval = std::chrono::milliseconds(2);
@@ -173,7 +203,7 @@ task<result<void>> local_server::reload(duration limit) {
     const auto held = state_;
     const boot_time deadline = platform::boot_now() + limit;
     if (held->settings.service.reload.empty())
-        co_return co_await held->running.reload_unedited(deadline);
+        co_return co_await held->feature_settings.reload_unedited(deadline);
     service_command what{"reload", held->settings.service.reload, "reload PostgreSQL"};
     co_return co_await held->run_service(std::move(what), limit);
 }

@@ -1,6 +1,6 @@
-// The PostgreSQL server of this host: observations, queries and files. Its role is changed through
-// server_controller.hpp. One object per daemon, one io_context thread. It keeps one SQL connection
-// open.
+// The PostgreSQL server of this host: queries and files, for features. Their statements share
+// one persistent session. The failover has another, which only server_controller.hpp reaches. One
+// object per daemon, one io_context thread.
 //
 // Every operation takes a limit or a deadline and returns by it (plus the time of one system call).
 // Operations may run side by side: statements take turns on the connection. The object must outlive
@@ -36,34 +36,6 @@ public:
 
     [[nodiscard]] const server_settings& settings() const noexcept;
 
-    // Never fails, and returns by the limit even if the postmaster, its backends or the disk hang.
-    // A state that cannot be found out is `unknown`, with a reason. That is not the state of a
-    // server that only accepts no session of repld's (proof_of_life.hpp): see by_files. Takes one
-    // round trip on a standby or primary in quiet times. Arms watch() again when it meets a new
-    // postmaster. `stopped` means certainly dead: no postmaster and no process of the data
-    // directory. Changes nothing: see server_controller::maintain().
-    [[nodiscard]] task<observation> observe(duration limit);
-
-    // Whether a new session would be accepted. The kept session hides a fault there until the
-    // daemon restarts. One call at a time. Errors: those of connection::open(); a login that hangs
-    // is timed_out.
-    [[nodiscard]] task<result<void>> check_login(duration limit);
-
-    // Calls `on_death` on the event loop within milliseconds of the death of the postmaster that
-    // observe() saw last. Backends may still live: observe() tells. Replaces an earlier call. If
-    // there was none, it takes effect with the next observe().
-    void watch(std::function<void()> on_death);
-
-    // After that event: whether it was a clean shutdown or a crash, as a clause for operators.
-    [[nodiscard]] task<std::string> describe_exit(duration limit);
-    // Calls `on_change` on the event loop within milliseconds when a file appears or vanishes that
-    // decides the role of the server (standby.signal, recovery.signal, promote, postmaster.pid),
-    // also if repld did not do it; and when a walreceiver that streamed has ended. Replaces an
-    // earlier call. observe() arms it, and must still be called regularly: events may be missed.
-    void watch_files(std::function<void()> on_change);
-    // False: it is not armed, or the system does not offer it.
-    [[nodiscard]] bool sees_files() const noexcept;
-
     // Keeps starts away from a server that systemd or the package manager is working on.
     [[nodiscard]] start_gate& gate();
 
@@ -97,9 +69,6 @@ public:
     [[nodiscard]] task<result<void>> change_settings(
         std::map<std::string, std::optional<std::string>> changes);
 
-    // Sets the application_name of each member. observation.core.standbys uses it from now on.
-    void know_members(member_names names);
-
     // R35, on the host of a primary that is certainly dead: the end of its WAL. Errors: refused (it
     // was not seen as a primary, or its WAL is gone), timed_out.
     [[nodiscard]] task<result<wal_position>> end_of_written_wal(duration limit);
@@ -107,23 +76,10 @@ public:
     // timed_out.
     [[nodiscard]] task<result<std::string>> written_wal(wal_position from, lsn end, duration limit);
 
-    // R31: ends every session of this role with the name repld, except the kept one, and waits
-    // until they are gone. One of them may have an unread statement of an earlier daemon. Call this
-    // before this daemon opens connections of its own. Returns their number. Errors: timed_out,
-    // postgres, unreachable.
-    [[nodiscard]] task<result<unsigned>> end_earlier_sessions(duration limit);
-
-    // R21, on a primary: ends connections of other servers that use this member's name while the
-    // member itself streams. Returns their addresses, for people; empty: there were none. Errors:
-    // those of a statement.
-    [[nodiscard]] task<result<std::string>> terminate_duplicate_walsenders(node_id id,
-                                                                           duration limit);
-
     // Asks the server's programs for their version, which the first start needs.
     [[nodiscard]] task<void> learn_versions();
 
-    // Runs one statement on the kept connection, for callers that need something else than the
-    // above.
+    // Runs one statement in the features' session. The limit is at least the disk allowance (R53).
     [[nodiscard]] task<result<std::string>> query_value(std::string sql, duration limit);
 
     // Takes back limits such as max_connections that repld raised for a start (server_limits.hpp),

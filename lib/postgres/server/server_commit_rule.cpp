@@ -246,7 +246,7 @@ result<void> rule_keeper::rule_change::nudge() {
 // standby reports, and a standby reports when it has flushed something new, or every ten seconds.
 // While all clients wait, only this message is new.
 task<result<void>> rule_keeper::rule_change::kick(boot_time until_when) {
-    auto done = co_await of.link_.statement_until(
+    auto done = co_await of.link_.disk_statement_until(
         "SELECT pg_logical_emit_message(true, 'repld', 'release')", until_when);
     if (!done) co_return std::move(done).error();
     co_return result<void>{};

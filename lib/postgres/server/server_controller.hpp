@@ -1,5 +1,5 @@
-// Everything that changes the role of the local server. Only the server's owner (daemon/server)
-// holds this type; features see its base class.
+// Everything that observes the local server or changes its role, in an SQL session that nothing
+// else uses. Only the server's owner (daemon/server) holds this type; features see its base class.
 //
 // The limits of a start, a stop and a promotion move while the server makes progress (R42). fence()
 // needs no connection and waits for no other operation. Cancel the others before you call it, since
@@ -22,10 +22,63 @@ using wal_giver = std::function<task<result<std::string>>(wal_position from, dur
 // In the data directory after hand_over(): the password of the standbys.
 inline constexpr const char* standby_passfile = "standby.pgpass";
 
+// Whether a statement may wait for an fsync, or for a lock that is held during one. Observations
+// then use a spare connection.
+enum class disk_wait { never, possible };
+
 class server_controller : public local_server {
 public:
     server_controller(asio::any_io_executor executor, server_settings settings)
         : local_server(std::move(executor), std::move(settings)) {}
+
+    // Never fails, and returns by the limit even if the postmaster, its backends or the disk hang.
+    // A state that cannot be found out is `unknown`, with a reason. That is not the state of a
+    // server that only accepts no session of repld's (proof_of_life.hpp): see by_files. Takes one
+    // round trip on a standby or primary in quiet times. Arms watch() again when it meets a new
+    // postmaster. `stopped` means certainly dead: no postmaster and no process of the data
+    // directory. Changes nothing: see server_controller::maintain().
+    [[nodiscard]] task<observation> observe(duration limit);
+
+    // Whether a new session would be accepted. A persistent session hides a fault there until the
+    // daemon restarts. One call at a time. Errors: those of connection::open(); a login that hangs
+    // is timed_out.
+    [[nodiscard]] task<result<void>> check_login(duration limit);
+
+    // Calls `on_death` on the event loop within milliseconds of the death of the postmaster that
+    // observe() saw last. Backends may still live: observe() tells. Replaces an earlier call. If
+    // there was none, it takes effect with the next observe().
+    void watch(std::function<void()> on_death);
+
+    // After that event: whether it was a clean shutdown or a crash, as a clause for operators.
+    [[nodiscard]] task<std::string> describe_exit(duration limit);
+    // Calls `on_change` on the event loop within milliseconds when a file appears or vanishes that
+    // decides the role of the server (standby.signal, recovery.signal, promote, postmaster.pid),
+    // also if repld did not do it; and when a walreceiver that streamed has ended. Replaces an
+    // earlier call. observe() arms it, and must still be called regularly: events may be missed.
+    void watch_files(std::function<void()> on_change);
+    // False: it is not armed, or the system does not offer it.
+    [[nodiscard]] bool sees_files() const noexcept;
+
+    // Sets the application_name of each member. observation.core.standbys uses it from now on.
+    void know_members(member_names names);
+
+    // R31: ends every session of this role with the name repld, except the failover's, and waits
+    // until they are gone. One of them may have an unread statement of an earlier daemon. Call this
+    // before this daemon opens connections of its own. Returns their number. Errors: timed_out,
+    // postgres, unreachable.
+    [[nodiscard]] task<result<unsigned>> end_earlier_sessions(duration limit);
+
+    // R21, on a primary: ends connections of other servers that use this member's name while the
+    // member itself streams. Returns their addresses, for people; empty: there were none. Errors:
+    // those of a statement.
+    [[nodiscard]] task<result<std::string>> terminate_duplicate_walsenders(node_id id,
+                                                                           duration limit);
+
+    // Runs one statement in the failover's session, and returns the first value of its result.
+    [[nodiscard]] task<result<std::string>> failover_query(std::string sql, duration limit,
+                                                           disk_wait waits);
+    // On a primary. Errors: those of a statement.
+    [[nodiscard]] task<result<void>> clear_primary_conninfo(duration limit);
 
     // After an observation: corrects the mark of membership, keeps a spare file for standby.signal,
     // and wakes recovery that rests between two timelines.

@@ -94,6 +94,18 @@ task<result<bool>> inside_view::promotion_taken_up(boot_time deadline) {
     co_return std::move(rows).error();
 }
 
+task<result<observation>> inside_view::answer_on(kept_link& session, boot_time deadline) const {
+    const std::string sql = observe_sql(started_at_, system_identifier_);
+    auto rows = co_await session.statement_until(sql, deadline);
+    // Recovery has ended during the statement.
+    if (!rows && sqlstate_of(rows.error()) == sqlstate_wrong_state)
+        rows = co_await session.statement_until(sql, deadline);
+    if (!rows) co_return std::move(rows).error();
+    auto read = read_answer(*rows);
+    if (!read) co_return std::move(read).error();
+    co_return std::move(read->seen);
+}
+
 task<result<observation>> inside_view::answer(boot_time deadline) {
     auto rows =
         co_await link_.statement_until(observe_sql(started_at_, system_identifier_), deadline);
@@ -149,7 +161,7 @@ task<result<timeline_id>> inside_view::replayed_timeline(const observation& seen
     timeline_id least =
         memory_.asked_with.startup == now.startup ? memory_.replayed_timeline : timeline_id{0};
     if (least == 0 || newest > least) {
-        const auto control = co_await link_.statement_until(least_timeline, deadline);
+        const auto control = co_await link_.disk_statement_until(least_timeline, deadline);
         if (control)
             least = std::max(least,
                              static_cast<timeline_id>(control->number(0, "timeline").value_or(0)));

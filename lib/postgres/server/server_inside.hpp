@@ -19,6 +19,8 @@ public:
 
     // Errors: those of a statement.
     task<result<observation>> answer(boot_time deadline);
+    // The same query in another session. It leaves no trace in later observations.
+    task<result<observation>> answer_on(kept_link& session, boot_time deadline) const;
     // Whether recovery has taken up a promotion. Errors: those of a statement.
     task<result<bool>> promotion_taken_up(boot_time deadline);
     // Fills core.position or core.position_unknown, and timeline, of a standby.

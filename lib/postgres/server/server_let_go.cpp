@@ -107,7 +107,7 @@ task<result<void>> local_server::state::take_settings_back(boot_time deadline) {
     if (!alone) changes["primary_conninfo"] = "";
     for (const auto& [name, value] : settings.standby) changes[name] = std::nullopt;
     // While the server still streams.
-    result<void> outcome = co_await return_kept_wal(deadline);
+    result<void> outcome = co_await return_kept_wal(link, deadline);
     note_first(outcome, co_await running.change(std::move(changes), deadline));
     note_first(outcome, co_await change_gate(*this, running, std::nullopt, deadline));
     if (auto given = co_await rule.give_back(deadline); !given && outcome)
@@ -151,7 +151,7 @@ task<result<void>> server_controller::hand_over(std::string passfile, duration l
         async::job(hand_files_over, held->settings.data_directory, std::move(passfile), standby),
         files_back_limit);
     if (!changes) co_return changes.error();
-    result<void> outcome = co_await held->return_kept_wal(deadline);
+    result<void> outcome = co_await held->return_kept_wal(held->link, deadline);
     // Also without a change: an earlier call may have ended before its reload.
     note_first(outcome, co_await held->running.change(std::move(*changes), deadline));
     note_first(outcome, co_await change_gate(*held, held->running, std::nullopt, deadline));
@@ -166,17 +166,18 @@ task<result<void>> server_controller::hand_over(std::string passfile, duration l
 // a server had no upstream. In some cases they never restored it, and copies inherited it. A slot
 // does that work now (rewind_slot.hpp).
 
-task<result<void>> local_server::state::return_kept_wal(boot_time deadline) {
+task<result<void>> local_server::state::return_kept_wal(kept_link& session, boot_time deadline) {
     const fs::path data = settings.data_directory;
     const auto found = co_await looking.run(async::job(find_left_setting, data), until(deadline));
     if (!found) co_return found.error();
     if (!found->is_raised) co_return result<void>{};
-    const auto seen = co_await inside.answer(deadline);
+    const auto seen = co_await inside.answer_on(session, deadline);
     if (!seen) co_return seen.error();
     // A server that has parted from its cluster may not have a slot yet that keeps the WAL.
     if (seen->in_recovery && seen->walreceiver_status != "streaming") co_return result<void>{};
     setting_changes changes{{kept_setting, found->earlier}};
-    auto changed = co_await running.change(std::move(changes), deadline);
+    running_settings writer(*this, session, repair);
+    auto changed = co_await writer.change(std::move(changes), deadline);
     if (!changed) co_return changed;
     note(note_level::info,
          fmt::format(

@@ -38,12 +38,6 @@ bool waited_for_lock(const error& e) {
 
 constexpr duration spare_after = 200ms;
 
-bool waits_for_disk(const std::string& sql) {
-    return sql.starts_with("ALTER SYSTEM") || sql.starts_with("SELECT pg_logical_emit_message") ||
-           sql.find("_replication_slot(") != std::string::npos ||
-           sql.find("pg_control_checkpoint(") != std::string::npos;
-}
-
 // The server itself ends an attempt that does not get through authentication.
 constexpr duration login_given_up = std::chrono::hours(1);
 constexpr duration first_statement_limit = std::chrono::minutes(1);
@@ -153,6 +147,13 @@ task<result<void>> kept_link::open(boot_time deadline) {
             (retry_at_ > deadline || (server_.is_shut_out() && !passed(retry_at_))))
             co_return *last_failure_;
         if (until(retry_at_) > duration::zero()) co_await pause_for(until(retry_at_));
+        if (yields_to_ != nullptr) {
+            // A time-out would cost that session its connection.
+            const boot_time by = std::max(deadline, platform::boot_now() + login_patience);
+            auto first = co_await yields_to_->statement_until("SELECT 1", by);
+            if (!first) co_return std::move(first).error();
+            if (yields_to_->elsewhere_until_) elsewhere_until_ = yields_to_->elsewhere_until_;
+        }
         auto where = co_await target(deadline);
         if (!where) co_return std::move(where).error();
         if (elsewhere_until_) where->set("dbname", other_database);
@@ -254,19 +255,26 @@ task<result<void>> kept_link::check_login(duration limit) {
 }
 
 task<result<row_set>> kept_link::statement_until(std::string sql, boot_time deadline) {
-    std::shared_ptr<kept_link> spare = spare_.lock();
-    if (waits_for_disk(sql)) {
-        if (!spare) {
-            spare_ = spare = std::make_shared<kept_link>(server_);
-            spare->elsewhere_until_ = elsewhere_until_;
-        }
-        deadline = std::max(deadline, platform::boot_now() + server_.settings.disk_allowance());
-    } else if (spare) {
+    if (const std::shared_ptr<kept_link> spare = spare_.lock()) {
         const duration patience = spare->is_open() ? duration::zero() : spare_after;
         const auto soon = co_await turns_.take(std::min(patience, until(deadline) / 2));
         if (soon) co_return co_await run(std::move(sql), deadline);
         co_return co_await spare->statement_until(std::move(sql), deadline);
     }
+    co_return co_await run_in_turn(std::move(sql), deadline);
+}
+
+task<result<row_set>> kept_link::disk_statement_until(std::string sql, boot_time deadline) {
+    std::shared_ptr<kept_link> spare = spare_.lock();
+    if (!spare) {
+        spare_ = spare = std::make_shared<kept_link>(server_, yields_to_);
+        spare->elsewhere_until_ = elsewhere_until_;
+    }
+    deadline = std::max(deadline, platform::boot_now() + server_.settings.disk_allowance());
+    co_return co_await run_in_turn(std::move(sql), deadline);
+}
+
+task<result<row_set>> kept_link::run_in_turn(std::string sql, boot_time deadline) {
     auto turn = co_await turns_.take(until(deadline));
     if (!turn) co_return time_is_up("query PostgreSQL", "An earlier statement has not returned.");
     co_return co_await run(std::move(sql), deadline);
@@ -293,7 +301,10 @@ task<result<row_set>> kept_link::run(std::string sql, boot_time deadline) {
         if (rows && !elsewhere_until_ && change_ && passed(change_->begun() + elsewhere_for) &&
             change_->has_outcome())
             change_.reset();
-        if (rows || fresh || link_->usable() || passed(deadline)) co_return rows;
+        if (!rows && !fresh && !link_->usable() && !passed(deadline)) continue;
+        // A standby may need that walsender.
+        if (yields_to_ != nullptr && uses_walsender() && link_->usable()) link_.reset();
+        co_return rows;
     }
     co_return error{errc::unreachable, "the connection to PostgreSQL was lost repeatedly"};
 }

@@ -1,4 +1,4 @@
-// The kept connection to the local server. It is opened when needed and replaced after a break.
+// A persistent session on the local server. It is opened when needed and replaced after a break.
 // After a failure the next attempt waits.
 #pragma once
 
@@ -117,11 +117,16 @@ private:
 
 class kept_link {
 public:
-    explicit kept_link(server_base& server) : server_(server) {}
+    // `yields_to`: the session that gets the last free connection. This one logs in only after that
+    // one has answered, and holds a walsender for one statement at a time.
+    explicit kept_link(server_base& server, kept_link* yields_to = nullptr)
+        : server_(server), yields_to_(yields_to) {}
 
-    // Statements take turns. A broken connection is replaced once within the call. While one waits
-    // for the disk, those that do not get a second connection.
+    // Statements take turns. A broken connection is replaced once within the call.
     task<result<row_set>> statement_until(std::string sql, boot_time deadline);
+    // For a statement that waits for an fsync, or for a lock that is held during one. It gets the
+    // disk allowance (R53), and meanwhile statement_until() uses a spare connection.
+    task<result<row_set>> disk_statement_until(std::string sql, boot_time deadline);
     // The connection string to use. Error: unreachable when no postmaster lives and nothing is
     // configured.
     task<result<conninfo>> target(boot_time deadline);
@@ -145,6 +150,7 @@ public:
 
 private:
     void drop();
+    task<result<row_set>> run_in_turn(std::string sql, boot_time deadline);
     task<result<row_set>> run(std::string sql, boot_time deadline);
     task<result<void>> wait_for_abandoned(boot_time deadline);
     task<result<void>> open(boot_time deadline);
@@ -153,8 +159,9 @@ private:
     void keep(std::unique_ptr<connection> opened, bool uses_walsender);
 
     server_base& server_;
+    kept_link* yields_to_;
     turns turns_{};
-    std::weak_ptr<kept_link> spare_{};  // lives as long as such statements do
+    std::weak_ptr<kept_link> spare_{};  // lives as long as a disk statement runs
     std::unique_ptr<connection> link_{};
     process_life life_{};
     process_life backend_{};  // serves the connection

@@ -434,16 +434,16 @@ task<void> local_server::state::judge_standby(observation& seen, signal_files fi
     if (later) seen.core.heard_of = std::move(*later);
 }
 
-void local_server::know_members(member_names names) {
+void server_controller::know_members(member_names names) {
     state_->members = std::move(names);
 }
 
-task<observation> local_server::observe(duration limit) {
+task<observation> server_controller::observe(duration limit) {
     const auto held = state_;
     co_return co_await held->look(limit);
 }
 
-task<std::string> local_server::describe_exit(duration limit) {
+task<std::string> server_controller::describe_exit(duration limit) {
     const auto held = state_;
     const auto how =
         co_await held->looking.run(async::job(how_it_exited, held->settings.data_directory), limit);

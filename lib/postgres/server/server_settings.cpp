@@ -107,7 +107,7 @@ task<result<void>> running_settings::reload(boot_time deadline) {
 // One by one: ALTER SYSTEM is refused in a group of statements.
 task<result<void>> running_settings::alter_system(setting_changes changes, boot_time deadline) {
     for (const auto& [name, value] : changes) {
-        auto done = co_await link_.statement_until(alter(name, value), deadline);
+        auto done = co_await link_.disk_statement_until(alter(name, value), deadline);
         if (!done) co_return std::move(done).error();
     }
     co_return result<void>{};
@@ -201,10 +201,10 @@ task<result<bool>> running_settings::disable_blocking_lines(boot_time deadline) 
         };
         // Before the edit: the signal of the blocked reload may reach this session after it.
         if (const auto read = co_await read_running_values(deadline); !read) co_return read.error();
-        const bool first = edited_file_.empty();
-        if (first) edited_file_ = wrong.file;
+        const bool first = repair_.edited_file.empty();
+        if (first) repair_.edited_file = wrong.file;
         const auto done = co_await server_.disk.run(std::move(edit), until(deadline));
-        if (!done && first && done.error().code != errc::timed_out) edited_file_.clear();
+        if (!done && first && done.error().code != errc::timed_out) repair_.edited_file.clear();
         if (!done)
             co_return reload_is_blocked(
                 errors,
@@ -221,22 +221,24 @@ task<result<bool>> running_settings::disable_blocking_lines(boot_time deadline) 
 
 // Once per repair. After its deadline an operator may have reloaded other values.
 task<result<void>> running_settings::read_running_values(boot_time deadline) {
-    const auto is_current = [this] { return !edited_file_.empty() && !passed(values_expire_); };
+    const auto is_current = [this] {
+        return !repair_.edited_file.empty() && !passed(repair_.values_expire);
+    };
     if (is_current()) co_return result<void>{};
     auto rows = co_await link_.statement_until(fmt::format(running_values_query, gated_conf_mark),
                                                deadline);
     if (!rows) co_return rows.error();
     if (is_current()) co_return result<void>{};  // a concurrent repair has begun to edit
-    running_values_ = std::move(*rows);
-    values_expire_ = deadline;
+    repair_.running_values = std::move(*rows);
+    repair_.values_expire = deadline;
     co_return result<void>{};
 }
 
 // The faulty line may have replaced a good one, as "sssl = on" or an archive_command without its
 // quotes would. The reload must not reset that parameter to its default.
 task<result<void>> running_settings::keep_running_values(boot_time deadline) {
-    if (edited_file_.empty()) co_return result<void>{};
-    const std::string file = edited_file_;
+    if (repair_.edited_file.empty()) co_return result<void>{};
+    const std::string file = repair_.edited_file;
     if (const auto read = co_await read_running_values(deadline); !read) co_return read;
     const auto rows = co_await link_.statement_until(configured_names_query, deadline);
     if (!rows) co_return rows.error();
@@ -244,13 +246,14 @@ task<result<void>> running_settings::keep_running_values(boot_time deadline) {
     for (std::size_t row = 0; row < rows->size(); ++row) configured.insert(rows->text(row, "key"));
     std::string lines;
     mode_t mode_mask = 07777U;
-    for (std::size_t row = 0; row < running_values_.size(); ++row) {
-        if (configured.contains(running_values_.text(row, "key"))) continue;
-        lines += fmt::format("{} = {}  # added by repld: the value in force\n",
-                             running_values_.text(row, "name"),
-                             quote_setting(users_command(running_values_.text(row, "reset_val"))));
+    for (std::size_t row = 0; row < repair_.running_values.size(); ++row) {
+        if (configured.contains(repair_.running_values.text(row, "key"))) continue;
+        lines += fmt::format(
+            "{} = {}  # added by repld: the value in force\n",
+            repair_.running_values.text(row, "name"),
+            quote_setting(users_command(repair_.running_values.text(row, "reset_val"))));
         // A file that is no longer included may have been a private one.
-        if (running_values_.text(row, "sourcefile") != file) mode_mask = 0600U;
+        if (repair_.running_values.text(row, "sourcefile") != file) mode_mask = 0600U;
     }
     // At the top, so that the owner's corrected line wins.
     std::function<result<void>()> prepend = [file, lines, mode_mask] {
@@ -258,7 +261,7 @@ task<result<void>> running_settings::keep_running_values(boot_time deadline) {
         return lines.empty() ? result<void>{} : edit_config_file(file, edit, mode_mask);
     };
     auto kept = co_await server_.disk.run(std::move(prepend), until(deadline));
-    if (kept || kept.error().code != errc::timed_out) edited_file_.clear();
+    if (kept || kept.error().code != errc::timed_out) repair_.edited_file.clear();
     co_return kept;
 }
 

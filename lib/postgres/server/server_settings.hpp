@@ -6,9 +6,18 @@
 
 namespace repld::postgres {
 
+// The repair of a configuration file that blocks reloads. All sessions share it, because a reload
+// through any of them must keep the running values first.
+struct config_repair {
+    std::string edited_file{};  // a line was disabled there; its running value is yet to be kept
+    row_set running_values{};   // from before that edit
+    boot_time values_expire{};
+};
+
 class running_settings {
 public:
-    running_settings(server_base& server, kept_link& link) : server_(server), link_(link) {}
+    running_settings(server_base& server, kept_link& link, config_repair& repair)
+        : server_(server), link_(link), repair_(repair) {}
 
     // With a session or without. Errors: those of a statement, io, refused (a value that cannot be
     // written), timed_out, configuration (an error in a file blocks the reload, and repld cannot
@@ -30,9 +39,8 @@ private:
 
     server_base& server_;
     kept_link& link_;
-    std::string edited_file_;  // a line was disabled there, and its running value is yet to be kept
-    row_set running_values_;   // from before that edit
-    boot_time values_expire_{};
+    config_repair& repair_;
+};
 };
 
 }  // namespace repld::postgres

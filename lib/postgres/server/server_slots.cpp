@@ -146,7 +146,7 @@ task<result<void>> rewind_slot_keeper::move(observation seen, std::vector<std::s
         co_return result<void>{};
     if (!(waiting_in_ == server_.last_postmaster)) waiting_ = {};
     waiting_in_ = server_.last_postmaster;
-    auto rows = co_await link_.statement_until(
+    auto rows = co_await link_.disk_statement_until(
         "SELECT redo_lsn, checkpoint_lsn FROM pg_control_checkpoint()", deadline);
     if (!rows) co_return std::move(rows).error();
     const checkpoint_place latest{parse_lsn(rows->text(0, "redo_lsn")).value_or(lsn{}),
@@ -180,7 +180,7 @@ task<result<void>> local_server::ensure_slots(std::vector<std::string> names,
                                               std::map<std::string, lsn> advance_to) {
     const auto held = state_;
     boot_time deadline = platform::boot_now() + slots_limit + held->settings.disk_allowance();
-    auto seen = co_await held->inside.answer(deadline);
+    auto seen = co_await held->inside.answer_on(held->feature_link, deadline);
     if (!seen) co_return std::move(seen).error();
     const slot_work work = plan_slots(*seen, names, advance_to);
     // A new slot takes seven fsyncs, and the join that waits for it does not retry.
@@ -189,7 +189,8 @@ task<result<void>> local_server::ensure_slots(std::vector<std::string> names,
     if (seen->server_version >= knows_idle_slots) statements.push_back(touch_idle_slots());
     result<void> outcome;
     for (auto& statement : statements) {
-        auto done = co_await held->statement_until(std::move(statement), deadline);
+        auto done =
+            co_await held->feature_link.disk_statement_until(std::move(statement), deadline);
         if (!done && outcome) outcome = std::move(done).error();
     }
     std::string trouble;
@@ -197,7 +198,8 @@ task<result<void>> local_server::ensure_slots(std::vector<std::string> names,
         trouble = fmt::format("max_replication_slots ({}) is too low", seen->max_replication_slots);
     result<void> own;
     if (work.create_own) {
-        auto made = co_await held->statement_until(create_statement(rewind_slot), deadline);
+        auto made = co_await held->feature_link.disk_statement_until(create_statement(rewind_slot),
+                                                                     deadline);
         if (!made) own = std::move(made).error();
     }
     if (own) own = co_await held->own_slot.move(std::move(*seen), std::move(names), deadline);
@@ -225,21 +227,21 @@ task<result<std::vector<std::string>>> local_server::forget_synchronized_slots(
     std::vector<std::string> unused) {
     const auto held = state_;
     const boot_time deadline = platform::boot_now() + sync_slots_limit;
-    const auto rows = co_await held->statement_until(
+    const auto rows = co_await held->feature_link.statement_until(
         "SELECT current_setting('synchronized_standby_slots', true) AS slots", deadline);
     if (!rows) co_return rows.error();
     slot_list list = without_slots(rows->text(0, "slots"), unused);
     if (list.taken.empty()) co_return std::move(list.taken);
     setting_changes change{{"synchronized_standby_slots", std::move(list.kept)}};
-    const auto changed = co_await held->running.change(std::move(change), deadline);
+    const auto changed = co_await held->feature_settings.change(std::move(change), deadline);
     if (!changed) co_return changed.error();
     co_return std::move(list.taken);
 }
 
 task<result<void>> local_server::change_settings(setting_changes changes) {
     const auto held = state_;
-    co_return co_await held->running.change(std::move(changes),
-                                            platform::boot_now() + sync_slots_limit);
+    co_return co_await held->feature_settings.change(std::move(changes),
+                                                     platform::boot_now() + sync_slots_limit);
 }
 
 }  // namespace repld::postgres

@@ -566,7 +566,7 @@ task<result<void>> local_server::drop_limit_overrides(bool standby, duration lim
     if (!changes) co_return changes.error();
     if (changes->empty()) co_return result<void>{};
     const boot_time deadline = platform::boot_now() + limit;
-    auto stored = co_await held->running.change(*changes, deadline);
+    auto stored = co_await held->feature_settings.change(*changes, deadline);
     if (stored) log_dropped(*held, *changes);
     co_return stored;
 }

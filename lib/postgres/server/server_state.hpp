@@ -56,14 +56,17 @@ struct local_server::state : server_base {
     }
 
     // Each part knows only parts above it.
-    kept_link link{*this};
+    kept_link link{*this};                 // the failover's: only server_controller uses it
+    kept_link feature_link{*this, &link};  // for the members of local_server
+    config_repair repair{};
     mark_keeper mark{*this};
     death_watch death{*this};
     death_watch stream_end{*this};  // of a walreceiver that streams
     files_watch file_events{*this};
-    running_settings running{*this, link};
+    running_settings running{*this, link, repair};
+    running_settings feature_settings{*this, feature_link, repair};
     cancelled_waits waits{link};
-    rewind_slot_keeper own_slot{*this, link};
+    rewind_slot_keeper own_slot{*this, feature_link};
     outside_view outside{*this, link};
     inside_view inside{*this, link, outside};
     halted_recovery halts{*this, link, outside};
@@ -133,7 +136,7 @@ struct local_server::state : server_base {
     // then returns the first error.
     task<result<void>> take_settings_back(boot_time deadline);
     // Restores wal_keep_size, which earlier versions raised.
-    task<result<void>> return_kept_wal(boot_time deadline);
+    task<result<void>> return_kept_wal(kept_link& session, boot_time deadline);
 
     // Steps of promote() (server_promote.cpp).
     task<observation> look_before_promotion(boot_time deadline);

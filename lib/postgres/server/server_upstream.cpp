@@ -318,7 +318,8 @@ task<result<void>> local_server::keep_settings() {
     const auto held = state_;
     const boot_time deadline =
         platform::boot_now() + follow_limit + held->settings.disk_allowance();
-    if (auto back = co_await held->return_kept_wal(deadline); !back) co_return back;
+    if (auto back = co_await held->return_kept_wal(held->feature_link, deadline); !back)
+        co_return back;
     setting_changes changes;
     for (const auto& [name, value] : held->settings.standby) {
         const auto stored = co_await held->looking.run(
@@ -327,7 +328,7 @@ task<result<void>> local_server::keep_settings() {
         if (*stored != value) changes[name] = value;
     }
     if (changes.empty()) co_return result<void>{};
-    co_return co_await held->running.change(std::move(changes), deadline);
+    co_return co_await held->feature_settings.change(std::move(changes), deadline);
 }
 
 // R16: fetches WAL that this candidate lacks from a standby that has it and cannot lead.

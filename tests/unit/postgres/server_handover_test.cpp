@@ -268,7 +268,8 @@ TEST_CASE("a statement that nobody waits for any more does not undo a freeze", "
         pending_statement sent(group.loop(), b->conninfo(), "SELECT 1");
         REQUIRE(sent.answered(5s));
     }
-    CHECK_FALSE(group.loop().run(b->server().query_value(alter, 100ms)));
+    CHECK_FALSE(
+        group.loop().run(b->server().failover_query(alter, 100ms, postgres::disk_wait::possible)));
     if (naive) {
         // As another object, which knows nothing of the session, sees it: idle, and harmless.
         CHECK(b->sql("SELECT count(*) FROM pg_stat_activity WHERE state = 'active' AND query LIKE "
@@ -290,7 +291,8 @@ TEST_CASE("sessions of an earlier daemon are ended", "[timing]") {
     a->observe();
     held_process held(pid_of(*a, "application_name = 'repld'"));
     const std::string alter = "ALTER SYSTEM SET primary_conninfo = 'host=late'";
-    CHECK_FALSE(group.loop().run(a->server().query_value(alter, 100ms)));
+    CHECK_FALSE(
+        group.loop().run(a->server().failover_query(alter, 100ms, postgres::disk_wait::possible)));
     a->forget();  // a new daemon
     const auto refused = group.loop().run(a->server().end_earlier_sessions(300ms));
     REQUIRE_FALSE(refused);

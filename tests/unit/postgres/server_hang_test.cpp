@@ -224,3 +224,53 @@ TEST_CASE("a server that was started before the last file of a fence is ended, u
     REQUIRE(left);
     CHECK(left->empty() == removed);
 }
+
+TEST_CASE("a feature's statement that hangs delays no observation and no freeze", "[timing]") {
+    test_group group;
+    auto a = group.primary("a");
+    auto b = group.standby("b", *a);
+    b->observe();
+    asio::co_spawn(group.loop().executor(), b->server().query_value("SELECT pg_sleep(60)", 60s),
+                   asio::detached);
+    REQUIRE(group.loop().run_until(
+        [&] {
+            return b->sql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'") ==
+                   "1";
+        },
+        10s));
+    const auto seen = b->observe();
+    CHECK(seen.core.state == server_state::standby);
+    CHECK_FALSE(seen.by_files);
+    must(group.loop().run(b->server().freeze(5s)));
+    b->sql("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'PgSleep'");
+    CHECK(must(group.loop().run(b->server().query_value("SELECT 1", 5s))) == "1");
+}
+
+TEST_CASE("the features' session survives a full max_connections and keeps no walsender",
+          "[timing]") {
+    test_group group;
+    auto a = group.primary("a");
+    a->set({"max_connections = 6", "superuser_reserved_connections = 0", "max_wal_senders = 5"});
+    must(group.loop().run(a->server().stop(postgres::stop_mode::fast, 10s)));
+    a->start();
+    const auto ask = [&](const char* sql) {
+        return must(group.loop().run(a->server().query_value(sql, 5s)));
+    };
+    const char* const type = "SELECT backend_type FROM pg_stat_get_activity(pg_backend_pid())";
+    const bool was_open = GENERATE(true, false);
+    a->observe();
+    if (was_open) ask(type);
+    std::vector<std::unique_ptr<pending_statement>> clients;
+    REQUIRE(group.loop().run_until(
+        [&] {
+            clients.push_back(std::make_unique<pending_statement>(group.loop(), a->conninfo(),
+                                                                  "SELECT pg_sleep(90)"));
+            return must(group.loop().run(
+                       a->server().failover_query("SELECT count(*) FROM pg_stat_activity WHERE "
+                                                  "backend_type = 'client backend'",
+                                                  5s, postgres::disk_wait::never))) == "6";
+        },
+        20s));
+    CHECK(ask(type) == (was_open ? "client backend" : "walsender"));
+    CHECK(group.loop().run_until([&] { return a->observe().senders.empty(); }, 5s));
+}
