@@ -147,7 +147,7 @@ task<bool> archive_keeper::complete(duration limit) {
 
 archive_observation archive_keeper::observation() const {
     archive_observation seen{.foreign = foreign_.highest()};
-    if (local_.last().archive_mode == "off") return seen;
+    if (local_.last().archive_mode_is("off")) return seen;
     if (reign_ == local_.last().timeline && is_readable())
         seen.newest = fetchable_name(facts_.archived);
     if (const auto& written = cluster_.durable().written; seen.newest.empty() && written)
@@ -388,7 +388,8 @@ task<archived_copy> archive_keeper::compare(std::string name) {
 
 // Up to version 13 the server keeps the value of its last start.
 task<std::string> archive_keeper::restore_command() {
-    const std::string command = local_.last().restore_command;
+    const auto& running = local_.last().parameters;
+    const std::string command = running ? running->restore_command : "";  // empty: nothing is run
     if (local_.last().server_version >= 140000) co_return command;
     const auto configured = co_await server_.read_disk(
         async::job(postgres::configured_restore_command, server_.settings().data_directory),
@@ -405,7 +406,7 @@ task<std::optional<bool>> archive_keeper::inquire(std::string name) {
     const auto verdict = inquiry_.found(name, there, platform::boot_now());
     if (verdict.news)
         say(there == archived_copy::unknown ? severity::warning : severity::error,
-            "archive_refused", refusal_text(name, there, !local_.last().restore_command.empty()));
+            "archive_refused", refusal_text(name, there, !local_.last().lacks_restore_command()));
     co_return there == archived_copy::same;
 }
 

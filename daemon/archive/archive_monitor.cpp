@@ -70,9 +70,11 @@ void archive_monitor::start() {
         *node_.server, node_.events, node_.host, [this] { return describe_subject(); }, audited_));
 }
 
+// Only a restart changes archive_mode, so a ledger that was begun shows that it is still on.
 bool archive_monitor::is_primary() const {
-    return node_.cluster.leads() && node_.server->last().core.state == server_state::primary &&
-           node_.server->last().archive_mode != "off";
+    const postgres::observation& seen = node_.server->last();
+    const bool archives = seen.parameters ? seen.has_archiving() : gaps_ != nullptr;
+    return node_.cluster.leads() && seen.core.state == server_state::primary && archives;
 }
 
 bool archive_monitor::keeps_ledger() const {
@@ -99,7 +101,7 @@ archive_observation archive_monitor::observation() const {
 }
 
 std::optional<api::archive_status> archive_monitor::status() const {
-    if (node_.server->last().archive_mode == "off") return std::nullopt;
+    if (node_.server->last().archive_mode_is("off")) return std::nullopt;
     const api::segment_range own = store_.now().own;
     const auto& facts = keeper_.facts();
     const bool can_archive = facts.mode != "on" || !facts.command.empty();
@@ -151,7 +153,7 @@ std::optional<archive_verdict> archive_monitor::verdict() const {
         !store_.now().ledger.suspects.empty())
         return unknown("the check is not finished");
     if (!keeper_.is_readable())
-        return unknown(node_.server->last().restore_command.empty()
+        return unknown(node_.server->last().lacks_restore_command()
                            ? "restore_command is not set"
                            : "restore_command has not fetched an archived file yet");
     const timeline_id since = std::max(node_.cluster.state()->settings.gap_acknowledged,
@@ -170,7 +172,7 @@ std::uint64_t archive_monitor::slot_limit() const {
 lsn archive_monitor::keep_wal_from() const {
     const postgres::observation& seen = node_.server->last();
     constexpr lsn nothing{std::numeric_limits<std::uint64_t>::max()};
-    if (seen.archive_mode != "on" || node_.cluster.state() == nullptr) return nothing;
+    if (!seen.archive_mode_is("on") || node_.cluster.state() == nullptr) return nothing;
     const archive_record& record = store_.now();
     const api::archive_ledger& ledger = record.ledger;
     postgres::segment_number first = store_.saved().own.begin;
@@ -193,7 +195,7 @@ lsn archive_monitor::keep_wal_from() const {
 
 bool archive_monitor::keeps_backlog() const {
     const postgres::observation& seen = node_.server->last();
-    if (seen.archive_mode == "always") return true;
+    if (seen.archive_mode_is("always")) return true;
     const api::segment_range own = store_.saved().own;
     if (own.timeline != seen.timeline || seen.wal_segment_size == 0 ||
         node_.cluster.state() == nullptr)
@@ -210,7 +212,7 @@ bool archive_monitor::keeps_backlog() const {
 // Only restore_command can tell whether a command that outlived its archiver has succeeded.
 std::optional<duration> archive_monitor::leaves_backlog() const {
     if (!keeps_backlog()) return std::nullopt;
-    return node_.server->last().restore_command.empty() ? last_command_patience : duration::zero();
+    return !node_.server->last().has_restore_command() ? last_command_patience : duration::zero();
 }
 
 task<void> archive_monitor::watch() {
@@ -291,7 +293,7 @@ void archive_monitor::note_doubt(api::segment_range before, postgres::segment_nu
     const api::segment_range doubted =
         doubt_.see(before, ledger.waiting, current, keeper_.facts().failures,
                    !facts_.stuck_on.empty(), platform::boot_now());
-    const bool can_verify = !node_.server->last().restore_command.empty() || keeper_.is_readable();
+    const bool can_verify = node_.server->last().has_restore_command() || keeper_.is_readable();
     if (can_verify && why_no_backup().empty()) add_segments(ledger.unverified, doubted);
 }
 
@@ -319,9 +321,9 @@ task<archiving_facts> archive_monitor::survey() {
     const std::uint64_t size = seen.wal_segment_size;
     const bool archives =
         seen.postmaster != 0 &&
-        (seen.archive_mode == "always" || (seen.archive_mode == "on" && !seen.in_recovery));
+        (seen.archive_mode_is("always") || (seen.archive_mode_is("on") && !seen.in_recovery));
     if (!archives) facts_ = {};
-    if (loaded_ && size != 0 && (seen.archive_mode == "on" || seen.archive_mode == "always")) {
+    if (loaded_ && size != 0 && seen.has_archiving()) {
         const api::segment_range before = store_.now().ledger.waiting;
         if (!keeps_ledger()) co_await store_.advance_own();
         if (!keeps_ledger() && keeper_.serves_writes()) co_await take_over();

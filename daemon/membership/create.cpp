@@ -20,6 +20,7 @@
 #include "schema/password.hpp"
 #include "security/proofs.hpp"
 #include "security/secret_changes.hpp"
+#include "server/login_probe.hpp"
 #include "services/join_state.hpp"
 #include "services/limits.hpp"
 
@@ -49,11 +50,12 @@ std::optional<error> why_no_cluster_on(const postgres::observation& seen,
                          : fmt::format("Start PostgreSQL (data directory \"{}\") and try again.",
                                        data.string())};
     }
-    if (seen.wal_level == "minimal" || seen.max_wal_senders < 2)
+    if (!seen.parameters) return why_unreadable(seen);
+    if (seen.parameters->wal_level == "minimal" || seen.parameters->max_wal_senders < 2)
         return error{
             errc::refused, "this server is not configured for replication",
-            fmt::format("wal_level is \"{}\" and max_wal_senders is {}.", seen.wal_level,
-                        seen.max_wal_senders),
+            fmt::format("wal_level is \"{}\" and max_wal_senders is {}.",
+                        seen.parameters->wal_level, seen.parameters->max_wal_senders),
             "Set wal_level = replica and max_wal_senders = 10, restart PostgreSQL, and try again."};
     return std::nullopt;
 }
@@ -134,7 +136,7 @@ std::vector<std::string> replication_notices(const postgres::observation& seen,
         notices.push_back(about_synchronous_names(seen.synchronous_standby_names, settings));
     else if (settings.synchronous > 0)
         notices.push_back(about_missing_standbys(settings));
-    if (!seen.wal_log_hints && !seen.data_checksums)
+    if (seen.lacks_rewind_support())
         notices.emplace_back(
             "wal_log_hints is not in effect, so this server cannot be rewound after a failover; "
             "set it to on, which takes effect with a restart");
@@ -394,6 +396,7 @@ task<create_reply> found_cluster(const create_context& ctx, api::create_request 
     if (!alone && !(request.dry_run && alone.error().kind == error_kind::managed_by_patroni))
         co_return alone.error();
     auto seen = co_await ctx.server->observe();
+    if (seen.by_files) co_return why_unreadable(seen);
     const bool marked = !seen.core.marked.empty();
     std::vector<std::string> notices;
     if (marked) {

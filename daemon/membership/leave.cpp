@@ -128,8 +128,7 @@ task<leave_reply> remove_other_member(const leave_context& ctx, member target,
                     target.name, request.dry_run && streams ? "; it is currently streaming" : "")};
     reply->steps = co_await removal_steps(ctx, target);
     // Its archive_command belongs to the operator, and stays.
-    if (const std::string& mode = ctx.server->last().archive_mode;
-        target.role == node_role::data && !mode.empty() && mode != "off")
+    if (target.role == node_role::data && ctx.server->last().has_archiving())
         reply.notices.push_back(fmt::format(
             "before you promote PostgreSQL on \"{}\", give it its own archive or restart it with "
             "archive_mode = off; otherwise a restore from the cluster's archive would follow that "

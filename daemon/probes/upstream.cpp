@@ -32,7 +32,7 @@ void upstream_probe::forget_failure() {
 task<void> upstream_probe::check_needed_wal(postgres::connection& upstream, node_id id) {
     const postgres::observation seen = server_->last();
     const bool reads_archive =
-        !seen.restore_command.empty() &&
+        !seen.lacks_restore_command() &&
         (!cluster_.is_member() ||
          cluster_.state()->tainted < std::max<timeline_id>(seen.timeline, 1));
     if (seen.core.streaming || !seen.wal_end.valid() || reads_archive || seen.wal_segment_size == 0)

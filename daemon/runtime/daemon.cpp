@@ -17,9 +17,9 @@ node_hooks node_daemon::hooks() {
         node_.statuses.on_link(to);
         node_.peers.share_addresses();
     };
-    h.cannot_follow = [this] { return node_.trials.refusing(); };
-    h.slot_readiness = [this] { return node_.slots.follower().readiness(); };
-    h.complete_observation = [this](server_observation& seen) {
+    h.add_feature_facts = [this](server_observation& seen) {
+        seen.cannot_follow = node_.trials.refusing();
+        seen.slot_readiness = node_.slots.follower().readiness();
         seen.fit = node_.own_fitness.verdict();
         seen.holds_pause = node_.other_server.holds_pause();
         seen.keeps_role = node_.maintenance && node_.maintenance->stops.keeps_role();

@@ -59,11 +59,8 @@ struct node_hooks {
     std::function<void(const node_view& now)> core_changed;
     std::function<void(node_id from, const json&)> on_message;
     std::function<void(node_id to)> on_link;
-    // Data nodes whose server refused this one as a standby.
-    std::function<node_set()> cannot_follow;
-    std::function<unsigned()> slot_readiness;
     // Adds what the features know about the server.
-    std::function<void(server_observation&)> complete_observation;
+    std::function<void(server_observation&)> add_feature_facts;
     std::function<postgres::slots_to_load()> slots_to_load;
     borrowed_step prepare_promotion;
     // Behind the poolers of all nodes, until a switchover is over.

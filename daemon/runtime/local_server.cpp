@@ -30,16 +30,16 @@ task<result<std::string>> decode_bytes(task<api::reply<Response>> call,
 
 server_host_context local_node::server_context(const node_hooks& hooks) {
     server_host_context context{services.cluster, services.events, services.host, operations};
-    context.feed = [this, complete = hooks.complete_observation](event e) {
+    context.add_feature_facts = [this, add = hooks.add_feature_facts](server_observation& seen) {
+        seen.shutting_down = board.shutting_down(platform::boot_now());
+        seen.archive = archiving->observation();
+        add(seen);
+    };
+    context.feed = [this](event e) {
         task_outcomes.see(e, platform::boot_now());
-        if (auto* observed = std::get_if<server_seen>(&e)) {
-            observed->seen.shutting_down = board.shutting_down(platform::boot_now());
-            observed->seen.archive = archiving->observation();
-            complete(observed->seen);
-            if (state() != nullptr)
-                check_history(health, *state(), config.node.id, observed->seen,
-                              server->last().senders);
-        }
+        const auto* const observed = std::get_if<server_seen>(&e);
+        if (observed != nullptr && state() != nullptr)
+            check_history(health, *state(), config.node.id, observed->seen, server->last().senders);
         core.feed(std::move(e));
     };
     context.whose_server = [this](const std::string& text) {
@@ -56,8 +56,6 @@ server_host_context local_node::server_context(const node_hooks& hooks) {
     };
     context.is_linked = [this](node_id id) { return peers_->is_linked(id); };
     context.hold_clients = hooks.hold_clients;
-    context.cannot_follow = hooks.cannot_follow;
-    context.slot_readiness = hooks.slot_readiness;
     context.prepare_promotion = hooks.prepare_promotion;
     context.enter_version = [this]() -> task<result<void>> {
         const bool upgraded = state() != nullptr && state()->upgraded;

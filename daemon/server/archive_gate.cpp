@@ -51,7 +51,7 @@ bool runs_command_directly(pid_t postmaster) {
 }  // namespace
 
 bool archive_gate::needs_restart() const {
-    if (obstacle_ == postgres::gate_obstacle::needs_restart && !last_.gated) return true;
+    if (obstacle_ == postgres::gate_obstacle::needs_restart && !last_.is_gated()) return true;
     return last_.unprotected.empty() && runs_command_directly(last_.postmaster);
 }
 
@@ -170,8 +170,8 @@ task<void> archive_gate::keep_setting() {
             context_.cluster.is_member() && !(state->paused && state->paused->dissolves);
         const std::tuple now{last_.postmaster, last_.loaded_at, last_.in_recovery, wanted};
         if (now == kept || last_.postmaster == 0 || last_.loaded_at.empty() || tasks_.is_busy() ||
-            context_.operation_owns_server() || last_.core.restores || (!wanted && !last_.gated) ||
-            last_.restore_command.empty())
+            context_.operation_owns_server() || last_.core.restores ||
+            (!wanted && !last_.is_gated()) || !last_.has_restore_command())
             continue;
         const auto found = co_await server_.keep_gate(wanted, last_);
         obstacle_ = found.value_or(obstacle_);
@@ -186,10 +186,10 @@ task<void> archive_gate::keep_setting() {
 }
 
 void archive_gate::describe(postgres::observation& seen) {
-    const bool lacks_gate = !seen.restore_command.empty() && !seen.gated && seen.in_recovery;
+    const bool lacks_gate = seen.has_restore_command() && !seen.is_gated() && seen.in_recovery;
     if (!lacks_gate) gated_at_ = platform::boot_now();
-    const bool restarted = obstacle_ == postgres::gate_obstacle::needs_restart && seen.gated;
-    if (seen.restore_command.empty() || restarted) return;
+    const bool restarted = obstacle_ == postgres::gate_obstacle::needs_restart && seen.is_gated();
+    if (!seen.has_restore_command() || restarted) return;
     seen.unprotected = why_unprotected(obstacle_, server_.settings().gate_program.string());
     if (seen.unprotected.empty() && platform::boot_now() > gated_at_ + health_monitor::grace)
         seen.unprotected = "PostgreSQL has not loaded the restore_command with the archive gate";

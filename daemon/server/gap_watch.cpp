@@ -37,7 +37,7 @@ task<bool> gap_watch::may_skip(postgres::observation seen) {
     if (forks->open.empty()) co_return false;
     // Without the gate, recovery may yet restore such a segment from the archive.
     co_return seen.postmaster == 0 ||
-        (!seen.restore_command.empty() && !(seen.gated && seen.unprotected.empty()));
+        (!seen.lacks_restore_command() && !(seen.is_gated() && seen.unprotected.empty()));
 }
 
 task<std::string> gap_watch::conninfo(node_id upstream, postgres::observation seen) {

@@ -44,6 +44,14 @@ diagnostic explain_login(const error& e) {
     return {std::move(text), login_remedy(e), "", e.kind};
 }
 
+error why_unreadable(const postgres::observation& seen) {
+    if (!seen.login_failure)
+        return {errc::refused, "could not read the parameters of PostgreSQL", seen.core.reason};
+    const diagnostic login = explain_login(*seen.login_failure);
+    return {errc::refused, "repld cannot log in to PostgreSQL on this host", login.text, login.hint,
+            login.cause};
+}
+
 void login_probe::stop() {
     stopped_ = true;
     timer_.cancel();

@@ -17,6 +17,8 @@ namespace repld {
 // Explains a failed login over the local socket, as the owner of the data directory, unless
 // repld.yaml says otherwise.
 [[nodiscard]] diagnostic explain_login(const error& e);
+// The refusal of a command that needs the parameters which this observation lacks.
+[[nodiscard]] error why_unreadable(const postgres::observation& seen);
 
 class login_probe {
 public:

@@ -32,7 +32,7 @@ public:
 
     task<std::vector<diagnostic>> look() {
         const bool recovers = last_.core.state == server_state::starting ||
-                              (last_.core.state == server_state::standby && last_.gated);
+                              (last_.core.state == server_state::standby && last_.is_gated());
         if (recovers) {
             const auto record = co_await server_.read_disk(
                 async::job(postgres::read_fetch_record, server_.settings().data_directory,
@@ -40,7 +40,7 @@ public:
                 look_limit);
             if (record) note(*record);
         }
-        const bool is_set = !last_.restore_command.empty() || last_.loaded_at.empty();
+        const bool is_set = !last_.lacks_restore_command();
         if (!is_set || (!is_broken_ && (!recovers || last_.core.streaming))) failure_ = {};
         if (failure_.name.empty()) co_return std::vector<diagnostic>();
         if (is_broken_ && platform::boot_now() >= recheck_at_) co_await recheck();
@@ -84,9 +84,11 @@ private:
     // A server that streams, or has been promoted, does not run the command again.
     task<void> recheck() {
         const std::filesystem::path copy = context_.host.config.paths.state / "rechecked-copy";
-        if (!can_fetch(last_.restore_command, copy)) co_return;
+        if (!last_.parameters) co_return;
+        const std::string command = last_.parameters->restore_command;
+        if (!can_fetch(command, copy)) co_return;
         const auto outcome = co_await postgres::run_restore_command(
-            last_.restore_command, server_.settings().data_directory, failure_.name, copy,
+            command, server_.settings().data_directory, failure_.name, copy,
             std::max(pause_, suspicious_fetch_time));
         std::function<result<bool>()> remove = [copy] {
             std::error_code failed;

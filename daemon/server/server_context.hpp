@@ -30,9 +30,8 @@ struct server_host_context {
     // R40: from the leader's daemon.
     postgres::seed_source upgrade_seed{};
     std::function<bool(node_id)> is_linked{};
-    // Data nodes whose server refused this one as a standby at the last probe.
-    std::function<node_set()> cannot_follow{};
-    std::function<unsigned()> slot_readiness{};
+    // Sets the fields of the observation that only features know.
+    std::function<void(server_observation&)> add_feature_facts{};
     // May restart the standby to load replication slots.
     std::function<task<result<void>>(postgres::server_controller&)> prepare_promotion{};
     // In the poolers of all nodes, until a switchover is over.

@@ -54,6 +54,7 @@ public:
     // Ends the task before it, and feeds server_task_done when this one has an outcome.
     void run(std::uint64_t id, const server_task& what);
 
+    // Its `core` is what the core was given last.
     [[nodiscard]] const postgres::observation& last() const { return last_; }
     // Why a new session of repld would be refused now.
     [[nodiscard]] const diagnostic& login() const { return login_.trouble(); }
@@ -83,6 +84,10 @@ public:
 
 private:
     task<void> watch_loop();
+    void derive_facts(postgres::observation& seen);
+    void publish(postgres::observation seen);
+    [[nodiscard]] static bool reads_lost_rows(const postgres::observation& seen);
+    [[nodiscard]] postgres::member_names member_names() const;
     [[nodiscard]] duration poll_interval();
     task<result<void>> finish_disk_work(duration limit);
     [[nodiscard]] task<server_task_done> carry_out(const server_task& what);

@@ -11,6 +11,10 @@ namespace {
 
 constexpr duration failure_expiry = std::chrono::minutes(1);
 
+bool refuses_login(error_kind kind) {
+    return kind == error_kind::login_rejected || kind == error_kind::too_many_connections;
+}
+
 }  // namespace
 
 health_monitor::health_monitor(logging::logger& log, std::function<boot_time()> clock)
@@ -73,6 +77,10 @@ std::vector<diagnostic> health_monitor::from_sources() const {
 std::vector<diagnostic> health_monitor::problems() const {
     const boot_time now = clock_();
     std::vector<diagnostic> all = from_sources();
+    // Whatever needs a session then fails with the same error.
+    std::optional<error_kind> refused_logins;
+    for (const diagnostic& each : all)
+        if (refuses_login(each.cause)) refused_logins = each.cause;
     for (const auto& [source, found] : findings_) {
         all.insert(all.end(), found.begin(), found.end());
         if (const auto due = overdue_at_.find(source);
@@ -81,8 +89,11 @@ std::vector<diagnostic> health_monitor::problems() const {
             all.back().text += ", and it is not advancing";
         }
     }
-    for (const auto& [name, one] : failures_)
-        if (one.last - one.first >= grace && !one.has_expired(now)) all.push_back(one.problem);
+    for (const auto& [name, one] : failures_) {
+        const bool is_explained = refused_logins && one.problem.cause == *refused_logins;
+        if (one.last - one.first >= grace && !one.has_expired(now) && !is_explained)
+            all.push_back(one.problem);
+    }
     return all;
 }
 

@@ -60,7 +60,8 @@ public:
     }
     [[nodiscard]] std::vector<diagnostic> from_sources() const;
 
-    // Every finding of this node, notices included.
+    // Every finding of this node, notices included. If a source reports a refused login, the
+    // activities that fail with the same error are left out.
     [[nodiscard]] std::vector<diagnostic> problems() const;
 
 private:

@@ -76,13 +76,9 @@ bool can_be_held(const slot_info& slot) {
     return !slot.two_phase && !slot.failover;
 }
 
-bool has_archiving(const postgres::observation& seen) {
-    return seen.archive_mode == "on" || seen.archive_mode == "always";
-}
-
 // See promotion_facts::unserved_before.
 lsn unserved_before(const cluster_state& state, const postgres::observation& seen) {
-    if (state.timelines.size() < 2 || !has_archiving(seen)) return {};
+    if (state.timelines.size() < 2 || !seen.has_archiving()) return {};
     const lsn earlier = (state.timelines.end() - 2)->fork;
     return is_same_segment(earlier, state.timelines.back().fork, seen) ? earlier : lsn{};
 }
@@ -384,7 +380,7 @@ task<void> slot_promotion::leave_fork_segment() {
     constexpr duration failover_ends_within = 2s;
     const postgres::observation& seen = server_->last();
     const cluster_state& state = *cluster_.state();
-    if (state.timelines.size() < 2 || !has_archiving(seen)) co_return;
+    if (state.timelines.size() < 2 || !seen.has_archiving()) co_return;
     const lsn fork = state.timelines.back().fork;
     if (!is_same_segment(fork, seen.wal_end, seen)) co_return;
     const duration leading_for = cluster_.view().leading_for;

@@ -185,7 +185,7 @@ void slot_keeper::report_overrun_delays(const cluster_state& s) {
         if (!cluster_.leads() || other == nullptr || !other->awaits_delay() ||
             !other->receive.valid())
             continue;
-        if (other->archive && !seen.restore_command.empty()) continue;
+        if (other->archive && seen.has_restore_command()) continue;
         const auto slot =
             std::ranges::find(seen.slots, postgres::slot_name(m.id), &postgres::slot_facts::name);
         if (slot == seen.slots.end() ||

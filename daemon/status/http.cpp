@@ -103,7 +103,7 @@ patroni_facts own_patroni(const http_context& c, const health_facts& own) {
                         std::chrono::duration_cast<duration>(
                             std::chrono::duration<double>(*seen.last_replay_age_seconds));
     f.replay_paused = seen.replay_paused;
-    f.restores_wal = !seen.restore_command.empty();
+    f.restores_wal = seen.has_restore_command();
     f.senders = seen.senders;
     server_inquiry::findings found = c.inquiry.last();
     f.started = std::move(found.started);

@@ -16,6 +16,7 @@ enum class cause_scope {
     peer,             // those whose `peer` is the node of the cause
     same_connection,  // same node and same peer
     same_hint,        // one action fixes both
+    same_node_and_hint,
     cluster
 };
 
@@ -84,6 +85,7 @@ const std::vector<causation>& causations() {
         // As a problem, "voters" is the lost majority. As a warning, it is one loss away.
         {{"voters"}, cluster, {"daemon", "primary", "lease", "redundancy", "commits"}},
         {{"daemon"}, cluster, {"voters"}, mentioned},
+        {{"configuration"}, same_node_and_hint, {"server"}},
     };
     return table;
 }
@@ -113,6 +115,8 @@ bool explains(const causation& rule, const diagnostic& cause, const diagnostic& 
         case cause_scope::same_connection:
             return cause.node == effect.node && cause.peer == effect.peer;
         case cause_scope::same_hint: return cause.hint == effect.hint;
+        case cause_scope::same_node_and_hint:
+            return cause.node == effect.node && !cause.hint.empty() && cause.hint == effect.hint;
         case cause_scope::cluster: return true;
     }
     return false;

@@ -114,7 +114,7 @@ task<void> server_inquiry::run() {
 pid_t server_inquiry::postmaster() const {
     if (!server_) return 0;
     const postgres::observation& seen = server_->last();
-    return seen.server_version != 0 && !seen.by_files ? seen.postmaster : 0;
+    return seen.parameters ? seen.postmaster : 0;
 }
 
 server_inquiry::findings server_inquiry::last() const {
@@ -202,7 +202,8 @@ task<void> server_inquiry::check_replay() {
         behind && (seen.last_replay_age_seconds ? *seen.last_replay_age_seconds >= blocked_seconds
                                                 : seen.replay == replayed_);
     const bool is_delayed =
-        parse_duration(seen.apply_delay).value_or(duration::zero()) > duration::zero();
+        seen.parameters &&
+        parse_duration(seen.parameters->apply_delay).value_or(duration::zero()) > duration::zero();
     const bool is_held = is_delayed ? seen.awaits_apply_delay : !seen.core.held_back.empty();
     const bool should_advance = stalled && seen.core.streaming && !seen.replay_paused && !is_held;
     if (!should_advance || seen.replay != replayed_) replay_advanced_ = platform::boot_now();

@@ -164,7 +164,9 @@ void status_exchange::check_actions(node_status& s) const {
 }
 
 void status_exchange::add_replay_hold(const postgres::observation& o, node_status& s) const {
-    s.replay_delay_seconds = seconds(parse_duration(o.apply_delay).value_or(duration::zero()));
+    if (o.parameters)
+        s.replay_delay_seconds =
+            seconds(parse_duration(o.parameters->apply_delay).value_or(duration::zero()));
     // Between two waits for the delay, replay runs for a moment.
     const duration moment = std::max<duration>(3 * cluster_.interval(), std::chrono::seconds(5));
     const bool delayed = s.replay_delay_seconds > 0 &&

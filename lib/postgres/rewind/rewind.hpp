@@ -59,8 +59,7 @@ struct rewind_report {
 // False if the server was seen to have neither wal_log_hints nor data checksums. Files do not show
 // these settings; rewind() itself checks the control file.
 [[nodiscard]] inline bool settings_allow_rewind(const observation& seen) {
-    const bool known = !seen.by_files && seen.in_recovery && seen.server_version != 0;
-    return !known || seen.wal_log_hints || seen.data_checksums;
+    return !seen.in_recovery || !seen.lacks_rewind_support();
 }
 
 }  // namespace repld::postgres

@@ -32,6 +32,8 @@ task<result<void>> change_gate(server_base& server, running_settings& running,
 
 task<result<gate_obstacle>> server_controller::keep_gate(bool wanted, observation seen) {
     constexpr int reloads_command_since = 140000;
+    if (!seen.parameters) co_return error{errc::unreachable, "could not read restore_command"};
+    const session_parameters& running = *seen.parameters;
     const auto held = state_;
     const boot_time deadline = platform::boot_now() + file_limit + held->settings.disk_allowance();
     const auto gate = wanted ? gate_of(*held) : std::nullopt;
@@ -40,18 +42,19 @@ task<result<gate_obstacle>> server_controller::keep_gate(bool wanted, observatio
         platform::boot_now() + std::chrono::seconds(1));
     if (!source) co_return source.error();
     if (gate && source->text(0, "source") == "command line")
-        co_return seen.restore_command.empty() ? gate_obstacle::none : gate_obstacle::command_line;
+        co_return running.restore_command.empty() ? gate_obstacle::none
+                                                  : gate_obstacle::command_line;
     const bool reloads = seen.server_version >= reloads_command_since;
     // A change would only show as a pending restart. What an earlier release has disabled is
     // restored in any case.
-    if (reloads || !gate || seen.restore_command == "false") {
-        const bool is_missing = gate && !seen.gated && !seen.restore_command.empty();
+    if (reloads || !gate || running.restore_command == "false") {
+        const bool is_missing = gate && !running.gated && !running.restore_command.empty();
         const auto changed =
             co_await change_gate(*held, held->running, gate, deadline, reloads && is_missing);
         if (!changed) co_return changed.error();
     }
-    if (!gate || seen.restore_command.empty()) co_return gate_obstacle::none;
-    if (!reloads && !seen.gated && seen.in_recovery) co_return gate_obstacle::needs_restart;
+    if (!gate || running.restore_command.empty()) co_return gate_obstacle::none;
+    if (!reloads && !running.gated && seen.in_recovery) co_return gate_obstacle::needs_restart;
     std::function<result<bool>()> look = [program = gate->program] {
         return result<bool>(::access(program.c_str(), X_OK) == 0);
     };

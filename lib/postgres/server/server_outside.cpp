@@ -320,8 +320,9 @@ task<void> outside_view::look_at_files(observation& seen, error failure, boot_ti
     seen.core.state = role.state;
     seen.by_files = true;
     seen.core.position_unknown = "the WAL is still being scanned";
-    seen.shut_out = failure.detail.empty() ? failure.message : failure.detail;
-    seen.core.reason = fmt::format("repld cannot log in to PostgreSQL: {}", seen.shut_out);
+    seen.login_failure = failure;
+    seen.core.reason = fmt::format("repld cannot log in to PostgreSQL: {}",
+                                   failure.detail.empty() ? failure.message : failure.detail);
     if (role.state == server_state::unknown) seen.core.reason = role.why;
     if (role.promotion) seen.core.reason = "a promotion is in progress";
     seen.in_recovery = signs.startup;

@@ -76,7 +76,7 @@ task<result<void>> local_server::state::trigger_promotion(const observation& see
                                                           timeline_id wanted, boot_time deadline) {
     const timeline_id current = seen.timeline;
     std::optional<promotion_archive> archive;
-    if (seen.archive_mode == "on") {
+    if (seen.archive_mode_is("on")) {
         const timeline_id known = settings.archived_history ? settings.archived_history() : 0;
         // A higher one belongs to another history, before a restore.
         archive = promotion_archive{

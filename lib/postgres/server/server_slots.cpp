@@ -34,7 +34,7 @@ bool shares_history(const observation& seen) {
     return !seen.in_recovery || seen.walreceiver_status == "streaming";
 }
 
-// The slot for a rewind must not use up a slot that a node needs.
+// The slot for a rewind must not use up a slot that a node needs. `seen` is from a session.
 void plan_own_slot(const observation& seen, slot_work& out) {
     const auto own = std::find_if(seen.slots.begin(), seen.slots.end(),
                                   [](const slot_facts& s) { return s.name == rewind_slot; });
@@ -42,7 +42,7 @@ void plan_own_slot(const observation& seen, slot_work& out) {
     const bool there = own != seen.slots.end() && !dropped;
     const std::size_t others =
         seen.slots.size() - out.drop.size() + out.create.size() - (there ? 1 : 0);
-    out.no_room = others >= static_cast<std::size_t>(seen.max_replication_slots);
+    out.no_room = others >= static_cast<std::size_t>(seen.parameters->max_replication_slots);
     out.create_own = !there && !out.no_room;
     if (there && out.no_room && !own->active) out.drop.emplace_back(rewind_slot);
 }
@@ -195,7 +195,8 @@ task<result<void>> local_server::ensure_slots(std::vector<std::string> names,
     }
     std::string trouble;
     if (work.no_room)
-        trouble = fmt::format("max_replication_slots ({}) is too low", seen->max_replication_slots);
+        trouble = fmt::format("max_replication_slots ({}) is too low",
+                              seen->parameters->max_replication_slots);
     result<void> own;
     if (work.create_own) {
         auto made = co_await held->feature_link.disk_statement_until(create_statement(rewind_slot),

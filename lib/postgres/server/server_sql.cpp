@@ -141,27 +141,28 @@ void read_slots(const json& slots, observation& seen) {
 }
 
 void read_settings(const row_set& rows, observation& seen) {
+    session_parameters& read = seen.parameters.emplace();
     seen.primary_conninfo = rows.text(0, "primary_conninfo");
     seen.primary_slot_name = rows.text(0, "primary_slot_name");
-    seen.restore_command = users_command(rows.text(0, "restore_command"));
-    seen.gated = is_gated(rows.text(0, "restore_command"));
+    read.restore_command = users_command(rows.text(0, "restore_command"));
+    read.gated = is_gated(rows.text(0, "restore_command"));
     seen.loaded_at = rows.text(0, "loaded_at");
     seen.started_at = rows.text(0, "started_at");
     seen.config_file = rows.text(0, "config_file");
-    seen.archive_mode = rows.text(0, "archive_mode");
-    seen.apply_delay = rows.text(0, "apply_delay");
-    if (seen.in_recovery && seen.apply_delay != "0")
+    read.archive_mode = rows.text(0, "archive_mode");
+    read.apply_delay = rows.text(0, "apply_delay");
+    if (seen.in_recovery && read.apply_delay != "0")
         seen.core.held_back =
-            fmt::format("replay is delayed by {} (recovery_min_apply_delay)", seen.apply_delay);
+            fmt::format("replay is delayed by {} (recovery_min_apply_delay)", read.apply_delay);
     const std::string target = rows.text(0, "target_timeline");
     seen.core.keeps_timeline = seen.in_recovery && !target.empty() && target != "latest";
     seen.has_recovery_target = seen.in_recovery && !rows.text(0, "target").empty();
     seen.synchronous_standby_names = rows.text(0, "synchronous_standby_names");
-    seen.wal_level = rows.text(0, "wal_level");
-    seen.wal_log_hints = rows.text(0, "wal_log_hints") == "on";
-    seen.data_checksums = rows.text(0, "data_checksums") == "on";
-    seen.max_wal_senders = number<int>(rows, "max_wal_senders");
-    seen.max_replication_slots = number<int>(rows, "max_replication_slots");
+    read.wal_level = rows.text(0, "wal_level");
+    read.wal_log_hints = rows.text(0, "wal_log_hints") == "on";
+    read.data_checksums = rows.text(0, "data_checksums") == "on";
+    read.max_wal_senders = number<int>(rows, "max_wal_senders");
+    read.max_replication_slots = number<int>(rows, "max_replication_slots");
     seen.wal_segment_size = number<std::uint64_t>(rows, "wal_segment_size");
     // SQL has it as a signed bigint.
     seen.system_identifier =

@@ -9,8 +9,10 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
+#include "core/error.hpp"
 #include "core/server.hpp"
 #include "core/types.hpp"
 #include "postgres/datadir/slot_files.hpp"
@@ -137,40 +139,48 @@ struct recovery_facts {
     std::optional<double> last_replay_age_seconds{};  // since the commit time of the last replayed
 };
 
+// The parameters that only a session can read.
+struct session_parameters {
+    std::string wal_level{};
+    bool wal_log_hints = false;
+    bool data_checksums = false;
+    int max_wal_senders = 0;
+    int max_replication_slots = 0;
+    std::string archive_mode{};
+    std::string restore_command{};  // the user's
+    bool gated = false;             // recovery runs it through the gate
+    std::string apply_delay{};      // recovery_min_apply_delay, with its unit; "0": none
+};
+
+// Known from a session or from the files. Zero or empty if neither was read.
 struct server_parameters {
     int server_version = 0;  // 150004
     std::uint64_t system_identifier = 0;
-    bool wal_log_hints = false;
-    bool data_checksums = false;
     std::uint64_t wal_segment_size = 0;  // bytes
-    int max_wal_senders = 0;
-    bool session_is_walsender = false;  // repld's own, which is not in `senders`
-    int max_replication_slots = 0;
-    std::string wal_level{};
-    std::string primary_conninfo{};  // may hold a password: never log it
+    std::string primary_conninfo{};      // may hold a password: never log it
     std::string primary_slot_name{};
     std::string synchronous_standby_names{};
-    std::string restore_command{};  // the user's
-    bool gated = false;             // recovery runs it through the gate
-    std::string loaded_at{};        // of the configuration files; only compared
-    std::string started_at{};       // of the postmaster; tells the servers of one cluster apart
-    std::string config_file{};
-    std::string archive_mode{};
-    std::string apply_delay{};  // recovery_min_apply_delay, with its unit; "0": none
 };
 
 // `core`, `postmaster` and `shut_down` are set in every state. The rest comes from the answer that
-// made core.state standby or primary, and is otherwise zero or empty.
+// made core.state standby or primary, and is otherwise absent, zero or empty.
 struct observation : recovery_facts, server_parameters {
     // The facts for the core's decisions. `upstream` stays 0, since only the caller knows node ids.
     server_observation core{};
     pid_t postmaster = 0;        // 0: none lives
     bool shut_down = false;      // stopped in order: it removed its postmaster.pid
     bool shutting_down = false;  // the postmaster lives, and was told to stop
-    // No session was accepted, for the reason in `shut_out`. Everything comes from files and
+    // Nothing: the server is down or accepted no session. Draw no conclusion from that.
+    std::optional<session_parameters> parameters{};
+    // Of the session that answered; empty without one.
+    std::string loaded_at{};   // of the configuration files; only compared
+    std::string started_at{};  // of the postmaster; tells the servers of one cluster apart
+    std::string config_file{};
+    bool session_is_walsender = false;  // the failover's, which is not in `senders`
+    // No session was accepted, for the reason in `login_failure`. Everything comes from files and
     // processes, and core.standbys is not known.
     bool by_files = false;
-    std::string shut_out{};
+    std::optional<error> login_failure{};
     bool closed = false;       // a standby by files, which is consistent but accepts no client yet
     std::string replaying{};   // the WAL segment, while it starts
     lsn wal_end{};             // primary: flushed; standby: the larger of receive and replay
@@ -183,6 +193,24 @@ struct observation : recovery_facts, server_parameters {
     std::vector<sync_wait> cancelled_waits{};  // found by this look; each is reported once
     std::string
         unprotected{};  // why recovery runs restore_command without the gate; from the daemon
+
+    // Each is false if the parameter is unknown, so none is the negation of another.
+    [[nodiscard]] bool archive_mode_is(std::string_view mode) const {
+        return parameters && parameters->archive_mode == mode;
+    }
+    [[nodiscard]] bool has_archiving() const {
+        return parameters && parameters->archive_mode != "off";
+    }
+    [[nodiscard]] bool has_restore_command() const {
+        return parameters && !parameters->restore_command.empty();
+    }
+    [[nodiscard]] bool lacks_restore_command() const {
+        return parameters && parameters->restore_command.empty();
+    }
+    [[nodiscard]] bool is_gated() const { return parameters && parameters->gated; }
+    [[nodiscard]] bool lacks_rewind_support() const {
+        return parameters && !parameters->wal_log_hints && !parameters->data_checksums;
+    }
 };
 
 // Why recovery runs restore_command without the gate.

@@ -181,7 +181,7 @@ task<result<wal_position>> local_server::state::frozen_position(boot_time deadli
             told_all = files ? !files->flag(0, "sound") : !passed(deadline);
         }
         if (seen.core.position && told_all) {
-            if (seen.gated) co_await count_restored_wal(seen, deadline);
+            if (seen.is_gated()) co_await count_restored_wal(seen, deadline);
             frozen = last_postmaster;
             frozen_look.emplace(seen, platform::boot_now());
             co_return *seen.core.position;

@@ -12,7 +12,8 @@ std::vector<sender_facts> walsenders_in_the_way(const observation& seen,
     constexpr int needed_by_clone = 2;
     std::vector<sender_facts> idle;
     std::vector<sender_facts> streaming;
-    int available = seen.max_wal_senders - (seen.session_is_walsender ? 1 : 0);
+    if (!seen.parameters) return {};
+    int available = seen.parameters->max_wal_senders - (seen.session_is_walsender ? 1 : 0);
     // A base backup streams its WAL through a second connection, under any name.
     const bool backs_up = std::ranges::count(seen.senders, "backup", &sender_facts::state) > 0;
     for (const sender_facts& sender : seen.senders) {

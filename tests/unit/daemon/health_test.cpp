@@ -90,3 +90,20 @@ TEST_CASE("health: restoring the old commit rule does not hide that the new one 
     f.run(wanted, true);
     CHECK(f.health.problems().empty());
 }
+
+TEST_CASE("a rejected login is reported without the activities that it fails") {
+    health_fixture f;
+    std::vector<diagnostic> login{{.text = "cannot log in", .cause = error_kind::login_rejected}};
+    f.health.add_source([&] { return login; });
+    for (int attempt = 0; attempt < 2; ++attempt) {
+        f.now += health_monitor::grace;
+        const activity slots{"slots", "keep the slots"};
+        const activity http{"http", "listen"};
+        f.health.failed(slots, {errc::postgres, "rejected", "", "", error_kind::login_rejected});
+        f.health.failed(http, {errc::io, "in use"});
+    }
+    REQUIRE(f.health.problems().size() == 2);
+    CHECK(f.health.problems().back().check == "http");
+    login.clear();
+    CHECK(f.health.problems().back().check == "slots");
+}

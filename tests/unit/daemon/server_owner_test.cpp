@@ -24,8 +24,7 @@ struct owned_server final : test::fake_cluster {
         server_host_context context{*this, rest.events, rest.host, operations};
         context.feed = [this](event e) { feed(std::move(e)); };
         context.whose_server = [](const std::string&) { return node_id{0}; };
-        context.cannot_follow = [] { return node_set{}; };
-        context.slot_readiness = [] { return 0U; };
+        context.add_feature_facts = [](server_observation& seen) { seen.holds_pause = true; };
         context.clean_up_lost_rows = []() -> task<void> { co_return; };
         owner.emplace(
             postgres::server_settings{.data_directory = data, .state_directory = root.path()},
@@ -39,6 +38,7 @@ struct owned_server final : test::fake_cluster {
         co_return replies.at(id);
     }
     void feed(event e) override {
+        if (const auto* observed = std::get_if<server_seen>(&e)) fed = observed->seen;
         for (action& a : deciding.step(platform::boot_now(), e)) {
             if (const auto* t = std::get_if<run_server_task>(&a)) owner->run(t->task, t->what);
             if (const auto* r = std::get_if<reply>(&a)) replies.emplace(r->request, r->outcome);
@@ -67,6 +67,7 @@ struct owned_server final : test::fake_cluster {
                   platform::boot_now()};
     std::optional<server_host> owner;
     std::map<std::uint64_t, result<void>> replies;
+    server_observation fed{};
     std::uint64_t last_request = 0;
 };
 
@@ -131,4 +132,16 @@ TEST_CASE("a half-rewound directory is started by no route, and stays untouched"
     REQUIRE_FALSE(done->has_value());
     CHECK(done->error().code == errc::needs_person);
     CHECK(std::distance(std::filesystem::directory_iterator(s.data), {}) == 1);
+}
+
+TEST_CASE("features see the observation that the core was given") {
+    owned_server s;
+    std::optional<postgres::observation> seen;
+    asio::co_spawn(s.rest.loop, s.owner->look(),
+                   [&seen](const std::exception_ptr&, postgres::observation o) { seen = o; });
+    REQUIRE(s.run_until([&] { return seen.has_value(); }));
+    CHECK(s.fed.holds_pause);
+    CHECK(seen->core.holds_pause);
+    CHECK(s.owner->last().core.holds_pause);
+    CHECK_FALSE(seen->parameters);
 }

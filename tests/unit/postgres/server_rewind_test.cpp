@@ -306,7 +306,7 @@ TEST_CASE("a rewind that is refused changes nothing") {
     }
     SECTION("no hints and no checksums") {
         a->set({"wal_log_hints=off"});
-        const bool checksums = a->observe().data_checksums;
+        const bool checksums = a->observe().parameters.value().data_checksums;
         must(loop.run(a->server().stop(postgres::stop_mode::fast, 10s)));
         // initdb switches checksums on from 18 on.
         if (checksums)

@@ -52,10 +52,10 @@ TEST_CASE("a primary that asks the local superuser for a password is one to a ne
     CHECK(a->observe().core.state == server_state::primary);
     a->forget();
     const auto seen = a->observe();
-    WARN(seen.shut_out);
     CHECK(seen.core.state == server_state::primary);
     CHECK(seen.by_files);
-    CHECK_FALSE(seen.shut_out.empty());
+    CHECK(seen.login_failure.value().kind == error_kind::login_rejected);
+    CHECK_FALSE(seen.parameters);
     REQUIRE(seen.core.position);
     CHECK(seen.core.position->timeline == 1);
     CHECK(seen.core.position->end >= before);

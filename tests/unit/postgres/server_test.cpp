@@ -46,7 +46,7 @@ TEST_CASE("a primary and its standby are seen as they are", "[timing]") {
     REQUIRE(primary.core.position);
     CHECK(primary.core.position->timeline == 1);
     CHECK(primary.core.position->end == primary.wal_end);
-    CHECK(primary.wal_log_hints);
+    CHECK(primary.parameters.value().wal_log_hints);
     CHECK(primary.wal_segment_size == 16U * 1024 * 1024);
     CHECK(primary.system_identifier != 0);
     REQUIRE(primary.senders.size() == 1);

@@ -9,7 +9,7 @@ namespace {
 
 observation blocked_primary(int slots, const std::vector<std::string>& states) {
     observation seen;
-    seen.max_wal_senders = slots;
+    seen.parameters.emplace().max_wal_senders = slots;
     seen.core.longest_commit_wait = std::chrono::seconds(4);
     for (const std::string& state : states)
         seen.senders.push_back({.pid = static_cast<pid_t>(seen.senders.size() + 1),
