@@ -37,7 +37,7 @@ void show_findings(const session& s, const api::doctor_response& answer, bool al
         if (f.severity == severity_level::ok) ++passed;
         if (f.severity == severity_level::ok && !all) continue;
         const std::string node = printable(f.node.value_or("cluster"));
-        const std::string check = printable(f.check);
+        const std::string check = printable(f.check.name());
         rows.add({node, check, {verdict_word(f), verdict_tint(f.verdict())}, printable(f.text)});
         if (f.accepted) continue;
         if (!f.detail.empty())
@@ -62,7 +62,7 @@ table finding_rows(const api::doctor_response& answer) {
     table rows({"node_id", "node", "check", "verdict", "finding", "hint"});
     for (const api::doctor_finding& f : answer.findings)
         rows.add({f.node_id ? fmt::to_string(*f.node_id) : "", printable(f.node.value_or("")),
-                  printable(f.check), api::name_of(f.verdict()), printable(f.text),
+                  printable(f.check.name()), api::name_of(f.verdict()), printable(f.text),
                   printable(f.hint)});
     return rows;
 }

@@ -22,18 +22,18 @@ bool has_option(const api::invocation& line, std::string_view option) {
 }
 
 finding refused_because(std::string reason) {
-    return {"", finding::verdict::refused, std::move(reason)};
+    return {{}, finding::verdict::refused, std::move(reason)};
 }
 
 // The commands query the servers for these problems. Advice takes each node's own report instead.
-void add_reported(const cluster_snapshot& now, node_id id,
-                  std::initializer_list<std::string_view> checks, check_list& found) {
+void add_reported(const cluster_snapshot& now, node_id id, std::initializer_list<cause_id> checks,
+                  check_list& found) {
     const node_status* const status = now.status(id);
     if (status == nullptr) return;
     for (const diagnostic& each : status->troubles)
-        if (std::ranges::find(checks, each.check) != checks.end())
+        if (std::ranges::find(checks, each.check.id()) != checks.end())
             found.push_back({each.check, finding::verdict::blocked,
-                             fmt::format(R"(the check "{}" fails on {})", each.check,
+                             fmt::format(R"(the check "{}" fails on {})", each.check.name(),
                                          quoted_name(&now.state, id))});
 }
 
@@ -75,8 +75,9 @@ check_list check_switchover_advice(api::invocation& line, const cluster_snapshot
     if (target == nullptr) return {refused_because("no standby can take over")};
     check_list found;
     check_switchover_basis(basis_for(now, primary, target->id), found);
-    add_reported(now, primary.id, {"archiving", "files", "programs"}, found);
-    add_reported(now, target->id, {"fitness", "programs"}, found);
+    add_reported(now, primary.id, {cause_id::archiving, cause_id::files, cause_id::programs},
+                 found);
+    add_reported(now, target->id, {cause_id::fitness, cause_id::programs}, found);
     return found;
 }
 
@@ -104,7 +105,7 @@ restart_node restart_node_from(const node_status* status) {
 // It is unfit for a reason that the restart would not remove.
 bool stays_unfit(const node_status& status) {
     return std::ranges::any_of(status.troubles, [](const diagnostic& each) {
-        return each.check == "fitness" && !each.action;
+        return each.check == cause_id::fitness && !each.action;
     });
 }
 
@@ -119,10 +120,11 @@ check_list check_restart_advice(const cluster_snapshot& now) {
         if (m.id != now.leader) node.unavailable = why_not_restartable(m, node);
     }
     restart_plan plan = plan_restart(view);
-    for (const auto& [id, node] : view.nodes) add_reported(now, id, {"files"}, plan.findings);
+    for (const auto& [id, node] : view.nodes)
+        add_reported(now, id, {cause_id::files}, plan.findings);
     const auto is_unfit = [&now](node_id id) { return stays_unfit(*now.status(id)); };
     if (!plan.candidates.empty() && std::ranges::all_of(plan.candidates, is_unfit))
-        add_reported(now, plan.candidates.front(), {"fitness"}, plan.findings);
+        add_reported(now, plan.candidates.front(), {cause_id::fitness}, plan.findings);
     return std::move(plan.findings);
 }
 
@@ -130,7 +132,7 @@ check_list check_parameter_advice(const cluster_snapshot& now) {
     check_list found;
     for (const member& m : now.state.members)
         if (m.role == node_role::data && !restart_node_from(now.status(m.id)).unavailable.empty())
-            found.push_back({.check = "nodes",
+            found.push_back({.check = cause_id::nodes,
                              .is = finding::verdict::blocked,
                              .text = fmt::format(R"("{}" keeps its value)", m.name),
                              .waived_by = "--skip-unavailable"});
@@ -143,7 +145,7 @@ check_list check_command(api::invocation& line, const cluster_snapshot& now) {
         const member* const at = now.state.find(line.node);
         if (at == nullptr || !has_option(line, "restart") || !commits_depend_on(now, at->id))
             return {};
-        return {{.check = "synchronous",
+        return {{.check = cause_id::synchronous,
                  .is = finding::verdict::blocked,
                  .text = "commits would block meanwhile",
                  .waived_by = "--force"}};

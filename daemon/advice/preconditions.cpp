@@ -16,7 +16,7 @@ api::finding needs_first(api::finding failed, api::invocation first) {
 }
 
 api::finding refusal_in_pause(const pause_note& pause) {
-    api::finding failed{"pause", api::finding::verdict::refused, "the cluster is paused"};
+    api::finding failed{cause_id::pause, api::finding::verdict::refused, "the cluster is paused"};
     if (pause.work == 0) return needs_first(failed, api::invocation::of("cluster resume"));
     failed.hint = fmt::format("Wait for the operation that has paused it: {}.", pause.reason);
     return failed;

@@ -53,19 +53,20 @@ public:
 
 private:
     [[nodiscard]] std::string name(node_id id) const { return quoted_name(&state_, id); }
-    void add(const char* check, finding_verdict is, std::string text, std::string hint = {}) {
+    void add(cause_id check, finding_verdict is, std::string text, std::string hint = {}) {
         plan_.findings.push_back({check, is, std::move(text), std::move(hint)});
     }
 
     void check_cluster() {
         if (state_.paused) plan_.findings.push_back(refusal_in_pause(*state_.paused));
         if (state_.switchover || state_.planned)
-            add("operation", finding_verdict::refused, "a switchover is in progress or scheduled",
+            add(cause_id::operation, finding_verdict::refused,
+                "a switchover is in progress or scheduled",
                 "Wait for it to finish, or run \"replctl cluster abort\".");
         for (const auto& [id, node] : view_.nodes) {
             if (node.unavailable.empty()) continue;
             const bool primary = id == view_.primary;
-            add("nodes", primary ? finding_verdict::refused : finding_verdict::blocked,
+            add(cause_id::nodes, primary ? finding_verdict::refused : finding_verdict::blocked,
                 fmt::format("cannot restart {}: {}", name(id), node.unavailable),
                 primary ? "See \"replctl cluster show\"."
                         : "See \"replctl cluster show\", or use --force to skip that node.");
@@ -112,7 +113,7 @@ private:
 
     void check_restart(node_id id, const restart_node& node) {
         for (const std::string& obstacle : node.next.obstacles)
-            add("next start", finding_verdict::blocked,
+            add(cause_id::next_start, finding_verdict::blocked,
                 fmt::format("PostgreSQL would not start on {}: {}", name(id), obstacle),
                 "Correct the configuration there, or use --force.");
         std::vector<std::string> changes;
@@ -120,12 +121,12 @@ private:
         for (const api::pending_parameter& each : node.next.pending)
             changes.push_back(fmt::format("{} {} -> {}", each.name, each.running, each.next));
         if (node.next.obstacles.empty())
-            add("next start", finding_verdict::good,
+            add(cause_id::next_start, finding_verdict::good,
                 changes.empty()
                     ? fmt::format("{} has no pending changes", name(id))
                     : fmt::format("{} will change {}", name(id), fmt::join(changes, ", ")));
         if (node.facts.backups > 0)
-            add("backups", finding_verdict::blocked,
+            add(cause_id::backups, finding_verdict::blocked,
                 fmt::format("a base backup of {} is running and would be terminated", name(id)),
                 "Wait for it to finish, or use --force.");
     }
@@ -136,13 +137,13 @@ private:
             if (its.upstream == view_.primary) streaming.insert(other);
         const absence_effect effect = effect_of_absence(state_, streaming, id);
         if (effect == absence_effect::degrades)
-            add("synchronous", finding_verdict::warning,
+            add(cause_id::synchronous, finding_verdict::warning,
                 fmt::format("commits continue {} while {} restarts",
                             state_.settings.synchronous == 1 ? "without a synchronous standby"
                                                              : "with too few synchronous standbys",
                             name(id)));
         if (effect == absence_effect::blocks) {
-            add("synchronous",
+            add(cause_id::synchronous,
                 view_.allow_degraded ? finding_verdict::warning : finding_verdict::blocked,
                 fmt::format("commits would wait while {} restarts", name(id)),
                 "Add another standby, or use --allow-degraded to accept that.");
@@ -150,7 +151,7 @@ private:
         }
         if (node.facts.replay_paused)
             plan_.findings.push_back(needs_first(
-                {"replay", finding_verdict::blocked,
+                {cause_id::replay, finding_verdict::blocked,
                  fmt::format("replay is paused on {}, and a restart would resume it", name(id))},
                 api::invocation::of("standby replay resume", state_.find(id)->name)));
     }
@@ -159,7 +160,7 @@ private:
         for (const char* limit : replay_limits) {
             const std::int64_t needed = next_limit(primary_, limit);
             if (next_limit(node, limit) >= needed) continue;
-            add("settings", finding_verdict::blocked,
+            add(cause_id::settings, finding_verdict::blocked,
                 fmt::format("{} would be {} on {}, but a standby needs at least the primary's {}",
                             limit, next_limit(node, limit), name(id), needed),
                 fmt::format("Set it on all nodes with \"replctl cluster parameter {} VALUE\".",

@@ -65,12 +65,12 @@ result<archived_copy> judge_unfinished(const fs::path& own, const fs::path& got)
 }
 
 diagnostic unsafe_restore(const std::string& name, archived_copy there, std::string hint,
-                          std::string check = "archive contents") {
+                          cause_id check = cause_id::archive_contents) {
     const char* const problem = there == archived_copy::half    ? "is truncated"
                                 : there == archived_copy::other ? "differs from this server's"
                                                                 : "could not be verified";
     return {fmt::format("a restore is unsafe: \"{}\" in the archive {}", name, problem),
-            std::move(hint), std::move(check)};
+            std::move(hint), check};
 }
 
 // Without the gate, recovery renames such a file over its own when its stream breaks.
@@ -80,7 +80,7 @@ diagnostic partial_segments_served() {
         "confirmed; a failover may then lose commits, even in synchronous mode",
         "On every data node, make restore_command return only complete segments: remove "
         "Barman's -P or --partial, or the fallback to %f.partial. Use that for restores only.",
-        "archive contents"};
+        cause_id::archive_contents};
 }
 
 class archive_audit {
@@ -217,7 +217,7 @@ private:
                                          "Move it out of the archive, and make sure that no other "
                                          "server archives there. "
                                          "Archiving is blocked until then.",
-                                         "archive"));
+                                         cause_id::archive));
         if (said.there == archived_copy::same && *name != history &&
             !server_.instance().settings().file_edits())
             report(*name,
@@ -226,7 +226,7 @@ private:
                                 *name),
                     "If every destination of archive_command works, remove that file from the "
                     "archive; this server then archives it again.",
-                    "archive"});
+                    cause_id::archive});
         if (now_.restore_command.empty() && *name == history && said.repeated)
             report(*name, unsafe_restore(*name, said.there,
                                          "The archive rejects this server's file. If it has one of "

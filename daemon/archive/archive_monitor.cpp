@@ -28,7 +28,7 @@ constexpr duration next_file_within = std::chrono::seconds(4);
 constexpr duration backlog_patience = std::chrono::seconds(5);
 constexpr duration backlog_poll_interval = std::chrono::milliseconds(200);
 
-const activity wal_archiving{"archiving", "archive WAL",
+const activity wal_archiving{cause_id::archiving, "archive WAL",
                              "Fix archive_command on that node; the PostgreSQL log has its output. "
                              "Until then pg_wal keeps growing.",
                              true};
@@ -362,10 +362,10 @@ task<archiving_facts> archive_monitor::survey() {
 task<void> archive_monitor::report_health() {
     std::vector<diagnostic> problems;
     if (const auto foreign = foreign_branch())
-        problems.push_back({foreign->text, foreign->hint, "archive"});
+        problems.push_back({foreign->text, foreign->hint, cause_id::archive});
     if (const auto gap = keeps_ledger() ? gaps_->verdict() : std::nullopt;
         gap && gap->answer == archive_verdict::no)
-        problems.push_back({gap->text, gap->hint, "archive contents"});
+        problems.push_back({gap->text, gap->hint, cause_id::archive_contents});
     node_.events.health.set("archive path", std::move(problems));
     if (facts_.stuck_on.empty()) co_return node_.events.health.clear(wal_archiving);
     error failure{errc::postgres,

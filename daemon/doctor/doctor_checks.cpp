@@ -30,7 +30,8 @@ constexpr duration rate_span_least = std::chrono::milliseconds(500);
 // A missing primary and a lost majority are among the warnings of `cluster show`.
 void check_leader(const doctor_view& view, finding_sink& out) {
     if (view.leader == 0) return;
-    out.ok("primary", fmt::format("{} holds the lease", api::name_or_id(*view.state, view.leader)));
+    out.ok(cause_id::primary,
+           fmt::format("{} holds the lease", api::name_or_id(*view.state, view.leader)));
 }
 
 void check_voters(const doctor_view& view, finding_sink& out) {
@@ -44,7 +45,7 @@ void check_voters(const doctor_view& view, finding_sink& out) {
     if (2 * answering <= all) return;
     if (all < 3)
         out.warning(
-            "voters",
+            cause_id::voters,
             fmt::format(
                 "with fewer than 3 voters the cluster cannot survive the loss of a host; it has {}",
                 all),
@@ -53,7 +54,7 @@ void check_voters(const doctor_view& view, finding_sink& out) {
                 ? "New members get their votes once they are reachable and up to date."
                 : R"(Add a witness with "replctl witness join ADDRESS".)");
     else if (2 * (answering - 1) > all)
-        out.ok("voters", fmt::format("{} of {} voters are reachable", answering, all));
+        out.ok(cause_id::voters, fmt::format("{} of {} voters are reachable", answering, all));
 }
 
 // With a synchronous_standby_names of its own, the primary protects commits without repld.
@@ -63,20 +64,20 @@ void check_synchronous_mode(const doctor_view& view, finding_sink& out) {
     const auto& config = primary->second.configuration;
     if (!config || config->synchronous_standby_names != "") return;
     out.add({.text = "replication is asynchronous, so a failover can lose acknowledged commits",
-             .check = "asynchronous",
+             .check = cause_id::asynchronous,
              .severity = severity_level::warning,
              .action = api::propose("cluster settings synchronous 1", "To prevent that")});
 }
 
 void check_repld_versions(const doctor_view& view, finding_sink& out) {
-    constexpr const char* check = "repld versions";
+    constexpr cause_id check = cause_id::repld_versions;
     for (const diagnostic& w : view.warnings)
         if (w.check == check) return;
     out.ok(check, version_line);
 }
 
 void check_server_versions(const doctor_view& view, finding_sink& out) {
-    constexpr const char* check = "PostgreSQL versions";
+    constexpr cause_id check = cause_id::postgresql_versions;
     std::set<int> majors;
     std::set<std::string> minors;
     for (const auto& [id, report] : view.reports) {
@@ -87,9 +88,9 @@ void check_server_versions(const doctor_view& view, finding_sink& out) {
     }
     const std::string text = fmt::to_string(fmt::join(minors, ", "));
     if (majors.size() > 1)
-        out.problem(check, fmt::format("different major versions: {}", fmt::join(majors, ", ")),
-                    "Install the primary's major version on the standby. \"replctl cluster "
-                    "explain\" shows its next step.");
+        out.report(check, fmt::format("different major versions: {}", fmt::join(majors, ", ")),
+                   "Install the primary's major version on the standby. \"replctl cluster "
+                   "explain\" shows its next step.");
     else if (minors.size() > 1)
         out.warning(check, text, "Install the latest minor release on all hosts, standbys first.");
     else
@@ -110,24 +111,24 @@ void check_host_problems(const examined_node& n, finding_sink& out) {
     bool configuration_ok = true;
     for (const diagnostic& p : *n.report.problems) {
         // check_certificates() and check_disks() report these two.
-        if (n.report.credentials.has_expired() && p.check == "certificate") continue;
-        if (!n.report.state_writable && p.check == "state directory") continue;
-        const member* peer = p.check == "daemon" ? &n.node : upstream_of(n, p);
+        if (n.report.credentials.has_expired() && p.check == cause_id::certificate) continue;
+        if (!n.report.state_writable && p.check == cause_id::state_directory) continue;
+        const member* peer = p.check == cause_id::daemon ? &n.node : upstream_of(n, p);
         diagnostic found = p;
-        if (found.check.empty()) found.check = "configuration";
+        if (found.check.empty()) found.check = cause_id::configuration;
         (peer != nullptr ? out.concerning(*peer) : out).add(std::move(found));
         if (p.check.empty()) configuration_ok = false;
     }
     if (configuration_ok)
-        out.ok("configuration", "repld.yaml, the cluster key and the addresses are valid");
+        out.ok(cause_id::configuration, "repld.yaml, the cluster key and the addresses are valid");
 }
 
 void check_connections(const examined_node& n, finding_sink& out) {
-    constexpr std::pair<const char*, const char*> kinds[] = {
-        {api::probe::link, "links"},
-        {api::probe::peer_port, "peer ports"},
-        {api::probe::replication, "replication connections"},
-        {api::probe::sql, "connections"}};
+    constexpr std::pair<const char*, cause_id> kinds[] = {
+        {api::probe::link, cause_id::links},
+        {api::probe::peer_port, cause_id::peer_ports},
+        {api::probe::replication, cause_id::replication_connections},
+        {api::probe::sql, cause_id::connections}};
     for (const auto& [probe, check] : kinds) {
         std::size_t working = 0;
         bool failed = false;
@@ -143,7 +144,7 @@ void check_connections(const examined_node& n, finding_sink& out) {
             if (to == nullptr) continue;
             const bool daemons = probe == std::string_view(api::probe::link) ||
                                  probe == std::string_view(api::probe::peer_port);
-            out.concerning(*to).problem(
+            out.concerning(*to).report(
                 check, fmt::format("to {}: {}", to->name, outcome.failure),
                 daemons
                     ? fmt::format("Check peer.listen on {} and the firewall for {}. If the port is "
@@ -157,26 +158,27 @@ void check_connections(const examined_node& n, finding_sink& out) {
 
 void check_guard(const examined_node& n, finding_sink& out) {
     if (n.report.guard == node_status::guard_off)
-        out.warning("guard", "the guard is disabled, so nothing fences PostgreSQL if repld hangs",
+        out.warning(cause_id::guard,
+                    "the guard is disabled, so nothing fences PostgreSQL if repld hangs",
                     "Set guard.enabled to on in repld.yaml and restart repld.");
     else if (!n.report.guard.empty())
-        out.problem("guard", n.report.guard,
-                    "Run \"systemctl status repld-guard\" on that host. A node without a guard "
-                    "cannot be promoted.");
+        out.report(cause_id::guard, n.report.guard,
+                   "Run \"systemctl status repld-guard\" on that host. A node without a guard "
+                   "cannot be promoted.");
     else if (n.report.guard_normal_priority)
-        out.warning("guard",
+        out.warning(cause_id::guard,
                     "the guard lacks real-time priority, so it may fence late on a busy host",
                     "Run it from repld-guard.service, or start it with \"ulimit -r 1\". A "
                     "container needs the SYS_NICE capability and an engine that runs as root.");
     else
-        out.ok("guard", "attached");
+        out.ok(cause_id::guard, "attached");
 }
 
 void check_clock_jumps(const examined_node& n, finding_sink& out) {
     if (n.report.clock_jumps == 0)
-        return out.ok("clock jumps", "none detected since repld started");
-    out.warning(
-        "clock jumps", fmt::format("{} detected since repld started", n.report.clock_jumps),
+        return out.ok(cause_id::clock_jumps, "none detected since repld started");
+    out.report(
+        cause_id::clock_jumps, fmt::format("{} detected since repld started", n.report.clock_jumps),
         "Configure NTP to slew the clock instead of stepping it, and do not suspend this machine.");
 }
 
@@ -189,9 +191,9 @@ void check_clock_rate(const examined_node& n, finding_sink& out) {
     const std::string text =
         fmt::format("differs from this host's by {:+.2f}% (margin of error {:.2f}%)",
                     ((slowest + fastest) / 2 - 1) * 100, (fastest - slowest) / 2 * 100);
-    if (slowest <= most && fastest >= 1 / most) return out.ok("clock rate", text);
-    out.problem(
-        "clock rate", text,
+    if (slowest <= most && fastest >= 1 / most) return out.ok(cause_id::clock_rate, text);
+    out.report(
+        cause_id::clock_rate, text,
         "Fix the clock source. With more drift than clock_drift_max, two leases can overlap.");
 }
 
@@ -219,11 +221,11 @@ void check_latency(const examined_node& n, finding_sink& out) {
     if (longest.to != 0)
         figures.push_back(fmt::format("the round trip to {} is {} ms",
                                       quoted_name(&n.state(), longest.to), longest.round_trip_ms));
-    if (figures.empty()) return out.ok("latency", "no slow disk or long link");
+    if (figures.empty()) return out.ok(cause_id::latency, "no slow disk or long link");
     const std::string text = fmt::format("{}", fmt::join(figures, ", and "));
     const duration needed = 8 * trip + 4 * write;
     if (!matters(n.node.id) || (needed <= budget_of(s) && 2 * trip <= s.heartbeat_interval))
-        return out.ok("latency", text);
+        return out.ok(cause_id::latency, text);
     using namespace std::chrono_literals;
     cluster_settings enough = s;
     enough.heartbeat_interval =
@@ -236,21 +238,21 @@ void check_latency(const examined_node& n, finding_sink& out) {
             " Or set lease_duration to {} and heartbeat_interval to {} with \"replctl cluster "
             "settings\"; a failover after a lost host then waits for the longer lease.",
             format_duration(enough.lease_duration), format_duration(enough.heartbeat_interval));
-    out.warning("latency",
-                text + "; a restart of repld or a further delay could cost the primary its lease",
-                hint);
+    out.report(cause_id::latency,
+               text + "; a restart of repld or a further delay could cost the primary its lease",
+               hint);
 }
 
 void check_disks(const examined_node& n, finding_sink& out) {
     if (!n.report.host)
-        out.add(severity_level::unknown, "host", "could not check disks and systemd units",
+        out.add(severity_level::unknown, cause_id::host, "could not check disks and systemd units",
                 "A disk may be hung. Run \"journalctl -u repld\" and \"dmesg\" on that host.");
     if (!n.report.state_writable)
-        out.problem("state directory",
-                    "the state directory is not writable, so this node cannot vote",
-                    "Check the free space and permissions of paths.state.");
+        out.report(cause_id::state_directory,
+                   "the state directory is not writable, so this node cannot vote",
+                   "Check the free space and permissions of paths.state.");
     if (!n.report.host) return;
-    const auto check_free = [&out](const char* check, std::optional<std::uint64_t> bytes,
+    const auto check_free = [&out](cause_id check, std::optional<std::uint64_t> bytes,
                                    std::uint64_t least, severity_level below) {
         if (!bytes) return;
         if (*bytes >= least) return out.ok(check, describe_free_space(*bytes));
@@ -258,33 +260,35 @@ void check_disks(const examined_node& n, finding_sink& out) {
                 "Free up space or enlarge the file system.");
     };
     const api::free_space& free = n.report.host->free;
-    check_free("disk of the state directory", free.state, state_bytes_least,
+    check_free(cause_id::disk_of_the_state_directory, free.state, state_bytes_least,
                severity_level::critical);
-    check_free("disk of the data directory", free.data, server_disk_bytes_least,
+    check_free(cause_id::disk_of_the_data_directory, free.data, server_disk_bytes_least,
                severity_level::warning);
-    check_free("disk of pg_wal", free.wal, server_disk_bytes_least, severity_level::warning);
+    check_free(cause_id::disk_of_pg_wal, free.wal, server_disk_bytes_least,
+               severity_level::warning);
 }
 
 void check_units(const examined_node& n, finding_sink& out) {
     if (!n.report.host) return;
     const api::unit_facts& units = n.report.host->units;
-    if (!units.systemd) return out.ok("units", "this host does not use systemd");
+    if (!units.systemd) return out.ok(cause_id::units, "this host does not use systemd");
     if (!units.repld)
         out.warning(
-            "units", "no systemd unit starts repld at boot",
+            cause_id::units, "no systemd unit starts repld at boot",
             "Install the repld package or its unit files, then run \"replctl setup\" as root.");
     if (units.server.empty())
-        out.ok("units", "no systemd unit starts this PostgreSQL");
+        out.ok(cause_id::units, "no systemd unit starts this PostgreSQL");
     else if (units.start_check)
-        out.ok("units",
+        out.ok(cause_id::units,
                fmt::format("{} checks with repld before it starts PostgreSQL", units.server));
     else
-        out.problem("units", fmt::format("{} starts PostgreSQL without asking repld", units.server),
-                    "Run \"replctl setup\" as root to install the drop-in. Without it, a former "
-                    "primary starts writable after a power failure.");
+        out.report(cause_id::units,
+                   fmt::format("{} starts PostgreSQL without asking repld", units.server),
+                   "Run \"replctl setup\" as root to install the drop-in. Without it, a former "
+                   "primary starts writable after a power failure.");
     if (units.stop_hook_removed && units.start_check)
         out.warning(
-            "units", fmt::format("{} stops PostgreSQL without a switchover", units.server),
+            cause_id::units, fmt::format("{} stops PostgreSQL without a switchover", units.server),
             fmt::format("Run \"systemctl cat {}\". If 10-repld-stop.conf is missing or masked, "
                         "restore it with \"replctl setup\". If a later drop-in resets ExecStop=, "
                         "copy the prepare-stop line into it, before the other stop commands.",
@@ -293,10 +297,10 @@ void check_units(const examined_node& n, finding_sink& out) {
 
 void check_other_managers(const examined_node& n, finding_sink& out) {
     if (!n.report.host || n.report.host->managers.empty()) return;
-    out.problem("other managers",
-                fmt::format("{} is running on this host and may also promote or start PostgreSQL",
-                            fmt::join(n.report.host->managers, ", ")),
-                "Stop and disable it with \"systemctl disable --now UNIT\".");
+    out.report(cause_id::other_managers,
+               fmt::format("{} is running on this host and may also promote or start PostgreSQL",
+                           fmt::join(n.report.host->managers, ", ")),
+               "Stop and disable it with \"systemctl disable --now UNIT\".");
 }
 
 void check_repmgr_leftovers(const examined_node& n, finding_sink& out) {
@@ -313,13 +317,13 @@ void check_repmgr_leftovers(const examined_node& n, finding_sink& out) {
     if (config && config->repmgr_preloaded)
         left.emplace_back("its library in shared_preload_libraries");
     if (!left.empty())
-        out.warning("other managers",
+        out.warning(cause_id::other_managers,
                     fmt::format("left over from repmgr: {}", fmt::join(left, "; ")),
                     R"(Follow the cleanup steps that "replctl import repmgr" prints.)");
 }
 
 void check_tablespace_disks(const examined_node& n, finding_sink& out) {
-    constexpr const char* check = "disks of tablespaces";
+    constexpr cause_id check = cause_id::disks_of_tablespaces;
     if (!n.report.tablespaces) return;
     if (const auto& failure = n.report.tablespaces->failure)
         out.add(severity_level::unknown, check, *failure,
@@ -334,7 +338,7 @@ void check_tablespace_disks(const examined_node& n, finding_sink& out) {
 }
 
 void check_service_commands(const examined_node& n, finding_sink& out) {
-    constexpr const char* check = "service commands";
+    constexpr cause_id check = cause_id::service_commands;
     if (!n.report.service_commands) return;
     if (n.report.service_commands->empty())
         out.ok(check, "none configured; repld uses pg_ctl and signals");
@@ -343,44 +347,44 @@ void check_service_commands(const examined_node& n, finding_sink& out) {
         if (one.ok)
             out.ok(check, text);
         else
-            out.problem(check, text,
-                        fmt::format("Check postgres.service.{} in repld.yaml: {}", one.action,
-                                    one.command));
+            out.report(check, text,
+                       fmt::format("Check postgres.service.{} in repld.yaml: {}", one.action,
+                                   one.command));
     }
 }
 
 void check_programs(const examined_node& n, finding_sink& out) {
     if (!n.report.host || !n.report.host->missing_programs) return;
-    const auto is_reported = [](const diagnostic& p) { return p.check == "programs"; };
+    const auto is_reported = [](const diagnostic& p) { return p.check == cause_id::programs; };
     if (n.report.problems && std::ranges::any_of(*n.report.problems, is_reported)) return;
     const std::vector<std::string>& missing = *n.report.host->missing_programs;
     if (missing.empty())
-        return out.ok("programs", "all required PostgreSQL programs are installed");
-    out.problem("programs", fmt::format("missing: {}", fmt::join(missing, ", ")),
-                "Install them, or set postgres.bin_directory in repld.yaml.");
+        return out.ok(cause_id::programs, "all required PostgreSQL programs are installed");
+    out.report(cause_id::programs, fmt::format("missing: {}", fmt::join(missing, ", ")),
+               "Install them, or set postgres.bin_directory in repld.yaml.");
 }
 
 // A console that does not answer is reported by the health monitor.
 void check_pooler_settings(const examined_node& n, finding_sink& out) {
     // route_command rewrites an entry only once its node follows a writable primary.
     const bool is_rerouting = std::ranges::any_of(n.view.warnings, [&n](const diagnostic& w) {
-        return w.check == "primary" || w.check == "lease" ||
-               (w.check == "streaming" && w.node == n.node.name);
+        return w.check == cause_id::primary || w.check == cause_id::lease ||
+               (w.check == cause_id::streaming && w.node == n.node.name);
     });
     for (api::pooler_facts pooler : n.report.server.poolers) {
         if (is_rerouting)
             std::erase_if(pooler.own_entries, [](const auto& entry) { return entry.may_follow; });
         const std::vector<pinned_entry> pinned = find_pinned_entries(n.state(), n.node, pooler);
-        for (const pinned_entry& each : pinned) out.problem("pooler", each.text, each.hint);
+        for (const pinned_entry& each : pinned) out.report(cause_id::pooler, each.text, each.hint);
         if (!pooler.missing_limits.empty())
-            out.warning("pooler",
+            out.warning(cause_id::pooler,
                         fmt::format("{} does not set {}: if the primary's host goes silent, its "
                                     "clients hang for minutes after the failover",
                                     pooler.name, pooler.missing_limits),
                         "In pgbouncer.ini set tcp_user_timeout = 3000, tcp_keepalive = 1, "
                         "tcp_keepidle = 1, tcp_keepintvl = 1 and tcp_keepcnt = 2.");
         if (pooler.may_have_siblings)
-            out.warning("pooler",
+            out.warning(cause_id::pooler,
                         fmt::format("{} has so_reuseport, and repld neither pauses nor reroutes "
                                     "other processes on its port",
                                     pooler.name),
@@ -388,7 +392,8 @@ void check_pooler_settings(const examined_node& n, finding_sink& out) {
                         "repld.yaml.");
         if (!pooler.failure && pinned.empty() && pooler.missing_limits.empty() &&
             !pooler.may_have_siblings)
-            out.ok("pooler", fmt::format("{} is responding and has TCP timeouts set", pooler.name));
+            out.ok(cause_id::pooler,
+                   fmt::format("{} is responding and has TCP timeouts set", pooler.name));
     }
 }
 
@@ -408,13 +413,13 @@ void check_expiry(const api::credential_facts& own, finding_sink& out) {
         "accepted only by members that already know it.",
         own.file);
     if (own.has_expired())
-        return out.problem("certificate", fmt::format("expired on {}", own.expires), renew);
+        return out.report(cause_id::certificate, fmt::format("expired on {}", own.expires), renew);
     const std::string text =
         fmt::format("expires in {}, on {}", describe_time_left(own.seconds_left), own.expires);
     if (static_cast<double>(own.seconds_left) >
         renewal_notice(static_cast<double>(own.lifetime_seconds)))
-        return out.ok("certificate", text);
-    out.warning("certificate", text, renew);
+        return out.ok(cause_id::certificate, text);
+    out.warning(cause_id::certificate, text, renew);
 }
 
 // Says nothing in a cluster that uses only the cluster key.
@@ -442,11 +447,11 @@ void check_certificates(const doctor_view& view, std::vector<diagnostic>& found)
             check_expiry(own, out);
         else
             out.warning(
-                "certificate",
+                cause_id::certificate,
                 "none is configured, so this node authenticates with the cluster key",
                 "Set peer.ca_file, peer.cert_file and peer.private_key_file in its repld.yaml.");
         if (!linked_by_key.empty() && certified == std::ssize(view.reports))
-            out.warning("certificate",
+            out.warning(cause_id::certificate,
                         fmt::format("connections to {} were authenticated with the cluster key",
                                     fmt::join(linked_by_key, ", ")),
                         "The log on either node names the rejected certificate. Fix it, then "
@@ -454,7 +459,7 @@ void check_certificates(const doctor_view& view, std::vector<diagnostic>& found)
     }
     if (key_needed || key_holders.empty()) return;
     finding_sink(found, nullptr)
-        .ok("cluster key",
+        .ok(cause_id::cluster_key,
             fmt::format("not needed any more but still accepted by {}; remove the key file there",
                         fmt::join(key_holders, ", ")));
 }
@@ -489,17 +494,17 @@ constexpr host_check host_checks[] = {
 void examine_node(const doctor_view& view, const member& m, finding_sink out) {
     if (!view.reports.contains(m.id)) {
         for (const diagnostic& w : view.warnings)
-            if (w.node == m.name && w.check == "daemon") return;
+            if (w.node == m.name && w.check == cause_id::daemon) return;
         const auto why = view.failures.find(m.id);
-        return out.problem(
-            "daemon",
+        return out.report(
+            cause_id::daemon,
             fmt::format("repld did not respond: {}",
                         why != view.failures.end() ? why->second : "no report"),
             fmt::format(
                 R"(Nothing else could be checked on that host. Run "systemctl status {}" there.)",
                 m.role == node_role::witness ? "repld-witness" : "repld"));
     }
-    out.ok("daemon", "responding");
+    out.ok(cause_id::daemon, "responding");
     const examined_node n{view, m, view.reports.at(m.id)};
     for (const host_check& check : host_checks)
         if (m.role == node_role::data || !check.data_nodes_only) check.run(n, out);
@@ -509,7 +514,7 @@ void examine_node(const doctor_view& view, const member& m, finding_sink out) {
 void add_remaining_warnings(const doctor_view& view, std::vector<diagnostic>& found) {
     for (const diagnostic& w : view.warnings) {
         diagnostic added = w;
-        if (added.check.empty()) added.check = "cluster";
+        if (added.check.empty()) added.check = cause_id::cluster;
         const bool reported = std::ranges::any_of(found, [&](const diagnostic& f) {
             return f.node == w.node && f.check == added.check && f.severity != severity_level::ok;
         });
@@ -544,7 +549,8 @@ std::vector<diagnostic> run_doctor_checks(const doctor_view& view) {
     // The comparison that has just run supersedes a standby's background verdict.
     for (const diagnostic& fresh : view.differences)
         std::erase_if(found, [&fresh](const diagnostic& f) {
-            return fresh.check == "differences" && f.check == "fitness" && f.node == fresh.node;
+            return fresh.check == cause_id::differences && f.check == cause_id::fitness &&
+                   f.node == fresh.node;
         });
     keep_root_causes(found);
     return found;
@@ -559,7 +565,7 @@ std::vector<api::doctor_finding> present_findings(const doctor_view& view,
         // Any node may accept a warning about the whole cluster.
         const auto accepts = [&shown](const auto& report) {
             return shown.node_id.value_or(report.first) == report.first &&
-                   std::ranges::count(report.second.accepted_warnings, shown.check) > 0;
+                   std::ranges::count(report.second.accepted_warnings, shown.check.name()) > 0;
         };
         shown.accepted =
             shown.severity == severity_level::warning && std::ranges::any_of(view.reports, accepts);

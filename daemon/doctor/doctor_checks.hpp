@@ -61,18 +61,16 @@ public:
     }
 
     void add(diagnostic found);
-    void add(severity_level severity, std::string check, std::string text, std::string hint = {}) {
-        add(api::diagnose(severity, std::nullopt, std::move(check), std::move(text),
-                          std::move(hint)));
+    void add(severity_level severity, cause_id check, std::string text, std::string hint = {}) {
+        add(api::diagnose(severity, std::nullopt, check, std::move(text), std::move(hint)));
     }
-    void ok(std::string check, std::string text) {
-        add(severity_level::ok, std::move(check), std::move(text));
+    void ok(cause_id check, std::string text) { add(severity_level::ok, check, std::move(text)); }
+    void warning(cause_id check, std::string text, std::string hint) {
+        add(severity_level::warning, check, std::move(text), std::move(hint));
     }
-    void warning(std::string check, std::string text, std::string hint) {
-        add(severity_level::warning, std::move(check), std::move(text), std::move(hint));
-    }
-    void problem(std::string check, std::string text, std::string hint) {
-        add(severity_level::critical, std::move(check), std::move(text), std::move(hint));
+    // With the severity that the table of causes gives it.
+    void report(cause_id check, std::string text, std::string hint) {
+        add(api::traits_of(check).severity, check, std::move(text), std::move(hint));
     }
 
 private:

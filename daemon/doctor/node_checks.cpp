@@ -30,15 +30,16 @@ struct threshold {
 };
 
 node_check daemon_check(const node_check_view& v) {
-    if (!v.state->paused) return {"daemon", check_level::ok, "repld is running"};
-    return {"daemon", check_level::warning, "repld is running, but the cluster is paused"};
+    if (!v.state->paused) return {cause_id::daemon, check_level::ok, "repld is running"};
+    return {cause_id::daemon, check_level::warning, "repld is running, but the cluster is paused"};
 }
 
 node_check quorum_check(const node_check_view& v) {
     if (v.state->find(v.own.id) == nullptr)
-        return {"quorum", check_level::critical, "this node is no longer a member of the cluster"};
-    if (v.leader == 0) return {"quorum", check_level::critical, "no node holds the lease"};
-    return {"quorum", check_level::ok,
+        return {cause_id::quorum, check_level::critical,
+                "this node is no longer a member of the cluster"};
+    if (v.leader == 0) return {cause_id::quorum, check_level::critical, "no node holds the lease"};
+    return {cause_id::quorum, check_level::ok,
             fmt::format("the lease is held by {}", quoted_name(v.state, v.leader))};
 }
 
@@ -48,7 +49,7 @@ node_check health_check(const node_check_view& v) {
     std::vector<std::string> own;
     std::vector<std::string> notices;
     std::vector<std::string> others;
-    node_check check{"health", check_level::ok, "no problems on this node"};
+    node_check check{cause_id::health, check_level::ok, "no problems on this node"};
     for (const diagnostic& w : v.warnings) {
         const bool is_own = self != nullptr && w.node == self->name;
         if (is_own && w.severity == severity_level::notice) notices.push_back(w.text);
@@ -67,7 +68,8 @@ node_check health_check(const node_check_view& v) {
 
 node_check role_check(const node_check_view& v) {
     if (!v.own.is_running())
-        return {"role", check_level::critical, fmt::format("PostgreSQL is {}", v.own.state)};
+        return {cause_id::role, check_level::critical,
+                fmt::format("PostgreSQL is {}", v.own.state)};
     // The check "health" raises the alarm for these.
     const api::obstacles all =
         (v.own.leads ? v.own.commits : v.own.takeover).value_or(api::obstacles());
@@ -75,26 +77,27 @@ node_check role_check(const node_check_view& v) {
     for (const api::obstacle& each : all)
         verdict += (verdict.empty() ? ", but " : "; ") + each.text;
     if (v.leads() && v.own.leads && v.own.writable)
-        return {"role", check_level::ok, "node is the primary" + verdict};
+        return {cause_id::role, check_level::ok, "node is the primary" + verdict};
     if (v.leads())
-        return {"role", check_level::critical, "node holds the lease but is not writable"};
+        return {cause_id::role, check_level::critical, "node holds the lease but is not writable"};
     if (v.facts.in_recovery || v.own.streaming)
-        return {"role", check_level::ok, "node is a standby" + verdict};
-    return {"role", check_level::critical, "node is not in recovery but does not hold the lease"};
+        return {cause_id::role, check_level::ok, "node is a standby" + verdict};
+    return {cause_id::role, check_level::critical,
+            "node is not in recovery but does not hold the lease"};
 }
 
 node_check upstream_check(const node_check_view& v) {
-    if (v.leads()) return {"upstream", check_level::ok, "not applicable to a primary"};
-    if (!v.own.streaming) return {"upstream", check_level::critical, "not streaming"};
+    if (v.leads()) return {cause_id::upstream, check_level::ok, "not applicable to a primary"};
+    if (!v.own.streaming) return {cause_id::upstream, check_level::critical, "not streaming"};
     const std::string upstream = quoted_name(v.state, v.own.upstream);
     if (v.leader != 0 && (v.own.upstream == v.leader || v.own.upstream == v.assigned_upstream))
-        return {"upstream", check_level::ok, fmt::format("streaming from {}", upstream)};
-    return {"upstream", check_level::critical,
+        return {cause_id::upstream, check_level::ok, fmt::format("streaming from {}", upstream)};
+    return {cause_id::upstream, check_level::critical,
             fmt::format("streaming from {}, which is not the primary", upstream)};
 }
 
 node_check lag_check(const node_check_view& v) {
-    constexpr const char* name = "replication-lag";
+    constexpr cause_id name = cause_id::replication_lag;
     if (v.leads()) return {name, check_level::ok, "not applicable to a primary", "lag=0s"};
     // The time of its last replayed transaction does not show how much it has missed since.
     if (!v.own.streaming)
@@ -113,7 +116,7 @@ node_check archive_check(const node_check_view& v) {
     const threshold limits{v.thresholds.archive_ready_warning.value_or(16),
                            v.thresholds.archive_ready_critical.value_or(128)};
     const std::int64_t ready = v.facts.archive_ready;
-    return {"archive-ready", limits.level_of(static_cast<double>(ready)),
+    return {cause_id::archive_ready, limits.level_of(static_cast<double>(ready)),
             v.facts.archive_mode == "off" ? "archiving is off"
                                           : fmt::format("{} files waiting to be archived", ready),
             limits.perfdata("files", ready, "")};
@@ -129,7 +132,7 @@ node_check downstream_check(const node_check_view& v) {
     if (!v.leads()) {
         for (const member& m : v.state->members)
             if (wished_upstream(*v.state, m.id) == v.own.id) names.push_back(m.name);
-        return {"downstream", check_level::ok,
+        return {cause_id::downstream, check_level::ok,
                 names.empty() ? "no cascaded standbys"
                               : fmt::format("upstream of {}", fmt::join(names, ", "))};
     }
@@ -142,37 +145,38 @@ node_check downstream_check(const node_check_view& v) {
             wished_upstream(*v.state, m.id) == 0)
             (is_excused(v, m) ? away : names).push_back(m.name);
     if (names.empty() && !away.empty())
-        return {"downstream", check_level::ok,
+        return {cause_id::downstream, check_level::ok,
                 fmt::format("not streaming, as intended: {}", fmt::join(away, ", "))};
-    if (names.empty()) return {"downstream", check_level::ok, "all standbys are streaming"};
-    return {"downstream", check_level::critical,
+    if (names.empty()) return {cause_id::downstream, check_level::ok, "all standbys are streaming"};
+    return {cause_id::downstream, check_level::critical,
             fmt::format("not streaming: {}", fmt::join(names, ", "))};
 }
 
 node_check slots_check(const slot_findings& found) {
     if (!found.lost.empty())
-        return {"slots", check_level::critical,
+        return {cause_id::slots, check_level::critical,
                 fmt::format("required WAL has been removed for: {}", fmt::join(found.lost, ", "))};
     std::vector<std::string> idle;
     for (const auto* list : {&found.idle, &found.idle_logical})
         for (const api::slot_facts& slot : *list) idle.push_back(slot.name);
     // Only a warning, because a job may be calling pg_sync_replication_slots().
     if (idle.empty() && !found.stranded.empty())
-        return {"slots", check_level::warning,
+        return {cause_id::slots, check_level::warning,
                 fmt::format("no worker synchronizes: {}", fmt::join(found.stranded, ", "))};
-    if (idle.empty()) return {"slots", check_level::ok, "no unexpected inactive slots"};
-    return {"slots", check_level::critical, fmt::format("inactive: {}", fmt::join(idle, ", "))};
+    if (idle.empty()) return {cause_id::slots, check_level::ok, "no unexpected inactive slots"};
+    return {cause_id::slots, check_level::critical,
+            fmt::format("inactive: {}", fmt::join(idle, ", "))};
 }
 
 node_check missing_slots_check(const slot_findings& found) {
     if (found.missing.empty())
-        return {"missing-slots", check_level::ok, "every other data node has a slot"};
-    return {"missing-slots", check_level::critical,
+        return {cause_id::missing_slots, check_level::ok, "every other data node has a slot"};
+    return {cause_id::missing_slots, check_level::critical,
             fmt::format("missing: {}", fmt::join(found.missing, ", "))};
 }
 
 node_check data_directory_check(const api::server_facts& facts) {
-    constexpr const char* name = "data-directory-config";
+    constexpr cause_id name = cause_id::data_directory_config;
     if (!facts.serves_configured_directory)
         return {name, check_level::unknown, "could not check the data directory"};
     if (*facts.serves_configured_directory)
@@ -189,8 +193,8 @@ std::vector<node_check> all_checks(const node_check_view& view) {
     if (!view.has_server) return all;
     all.insert(all.end(), {role_check(view), upstream_check(view), lag_check(view)});
     if (!view.facts.answered()) {
-        for (const char* name :
-             {"archive-ready", "downstream", "slots", "missing-slots", "data-directory-config"})
+        for (cause_id name : {cause_id::archive_ready, cause_id::downstream, cause_id::slots,
+                              cause_id::missing_slots, cause_id::data_directory_config})
             all.push_back({name, check_level::unknown, "could not query PostgreSQL"});
         return all;
     }
@@ -212,16 +216,16 @@ std::vector<node_check> check_node(const node_check_view& view) {
     std::vector<node_check> all = all_checks(view);
     const auto excuse = view.excused.find(view.own.id);
     if (excuse == view.excused.end()) return all;
-    // These only say that the node is out of service, which "health" has judged.
-    std::set<std::string> implied{"role", "upstream", "replication-lag"};
     const auto lacks_primary = [](const diagnostic& w) {
-        return w.is_problem() && (w.check == "primary" || w.check == "voters");
+        return w.is_problem() && (w.check == cause_id::primary || w.check == cause_id::voters);
     };
-    if (std::ranges::none_of(view.warnings, lacks_primary)) implied.insert("quorum");
+    const bool has_primary = std::ranges::none_of(view.warnings, lacks_primary);
     for (node_check& check : all) {
-        if (check.is == check_level::ok ||
-            (!implied.contains(check.check) && check.is != check_level::unknown))
-            continue;
+        const api::cause_traits& cause = check.check.traits();
+        const bool is_implied = check.is == check_level::unknown ||
+                                cause.is_excused_by(api::excuse::out_of_service) ||
+                                (has_primary && cause.is_excused_by(api::excuse::no_contact));
+        if (check.is == check_level::ok || !is_implied) continue;
         check.is = check_level::ok;
         check.text += fmt::format(" ({})", excuse->second);
     }

@@ -25,7 +25,7 @@ constexpr duration history_interval_least = std::chrono::seconds(1);
 constexpr duration clients_first = std::chrono::milliseconds(300);
 // By then the previous primary has handed over its last events, and clients have reconnected.
 constexpr duration reachability_after = std::chrono::seconds(2);
-const activity metadata_writing{"metadata", "write the metadata schema",
+const activity metadata_writing{cause_id::metadata, "write the metadata schema",
                                 "Dashboards and \"replctl cluster event\" are stale until this is "
                                 "fixed. Rewinds and clones also need its database."};
 

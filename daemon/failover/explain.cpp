@@ -82,7 +82,8 @@ sentence_list explain_role(const cluster_service& cluster, const event_history& 
     if (!cluster.leads() && view.leader != 0)
         return {fmt::format("Follows {}.", cluster.quoted_name(view.leader))};
     // That finding has the error already.
-    if (!cluster.leads() && std::ranges::count(own.troubles, "start", &diagnostic::check) > 0)
+    if (!cluster.leads() &&
+        std::ranges::count(own.troubles, reported_cause(cause_id::start), &diagnostic::check) > 0)
         return {"Follows no node."};
     if (!cluster.leads()) return {fmt::format("Follows no node: {}.", view.state)};
     sentence_list lines{fmt::format(
@@ -184,7 +185,7 @@ task<api::node_explanation> explain_own_node(const explain_context& ctx) {
             decisions.push_back({seconds(platform::boot_now() - it->at), it->what.name,
                                  it->what.text, evidence_text(it->what)});
     for (const api::obstacle& each : commits)
-        if (each.check != "lease" && !each.hint.empty()) lines.push_back(each.hint);
+        if (each.check != cause_id::lease && !each.hint.empty()) lines.push_back(each.hint);
     const bool writable = view.writable && std::ranges::all_of(commits, &api::obstacle::partial);
     const auto defect = own.leads ? std::nullopt : defect_of(own);
     std::vector<node_id> awaited(view.awaited.begin(), view.awaited.end());
@@ -346,8 +347,8 @@ std::vector<diagnostic> present_problems(const explain_context& ctx) {
     std::vector<diagnostic> found = ctx.findings();
     const bool moved = ctx.addresses.unrecorded_address().has_value();
     std::erase_if(found, [&](const diagnostic& each) {
-        return !each.is_problem() || !each.node || each.check == "lease" ||
-               (moved && each.check == "daemon" && *each.node == ctx.host.config.node.name);
+        return !each.is_problem() || !each.node || each.check == cause_id::lease ||
+               (moved && each.check == cause_id::daemon && *each.node == ctx.host.config.node.name);
     });
     return found;
 }

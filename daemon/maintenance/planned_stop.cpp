@@ -188,7 +188,7 @@ void planned_stop::warn_of_unfit_successor() const {
     const node_status* const successor = plan ? node_.peers.status(plan->to) : nullptr;
     if (successor == nullptr) return;
     for (const diagnostic& problem : successor->troubles)
-        if (problem.check == "fitness")
+        if (problem.check == cause_id::fitness)
             node_.events.log.warning(fmt::format("handing over to {} for lack of a fit standby; {}",
                                                  node_.cluster.quoted_name(plan->to),
                                                  problem.text));

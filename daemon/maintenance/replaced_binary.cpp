@@ -17,7 +17,7 @@ namespace {
 
 constexpr duration binary_check_interval = std::chrono::seconds(2);
 constexpr duration refused_restart_delay = std::chrono::minutes(1);
-constexpr const char* binary_check = "binary";
+constexpr cause_id binary_check = cause_id::binary;
 
 diagnostic replaced_binary_problem(const maintenance_context& node, const std::string& refusal) {
     diagnostic problem{
@@ -130,7 +130,7 @@ task<void> replaced_binary_watch::run() {
         std::vector<diagnostic> problems;
         if (replaced) problems.push_back(replaced_binary_problem(node_, refusal));
         if (replaced && !reported) node_.events.log.warning(problems.front().text);
-        if (replaced || reported) node_.events.health.set(binary_check, std::move(problems));
+        if (replaced || reported) node_.events.health.set("binary", std::move(problems));
         reported = replaced;
         if (replaced && may_restart_standby(node_) && platform::boot_now() >= next_attempt) {
             refusal = co_await restart_standby();

@@ -164,7 +164,7 @@ task<void> watch_patroni_slots(import_context ctx) {
                 {.text = fmt::format("unused replication slots of Patroni retain WAL: {}",
                                      fmt::join(slots, ", ")),
                  .hint = R"(Run "replctl import patroni --finish".)",
-                 .check = "slots"});
+                 .check = cause_id::slots});
         ctx.events.health.set("patroni", std::move(found));
         co_await ctx.host.beat.next(timer,
                                     !traces ? patroni_watch_interval : patroni_watch_interval / 10);

@@ -325,7 +325,7 @@ std::vector<diagnostic> find_disagreements(const config::node_section& file, con
              fmt::format("Apply the file's value with \"replctl node set {} {}='{}'\", or correct "
                          "the file.",
                          known.name, key, stated),
-             "attributes"});
+             cause_id::attributes});
         found.back().severity = severity_level::warning;  // the cluster itself is healthy
     };
     compare("name", file.name, known.name);

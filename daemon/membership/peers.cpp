@@ -99,7 +99,7 @@ std::optional<diagnostic> peer_list::unrecorded_address() const {
                     listed),
         fmt::format("If they have new addresses too, reconnect them (no data is copied): {}.",
                     fmt::join(commands, "; ")),
-        "daemon"};
+        cause_id::daemon};
 }
 
 std::vector<diagnostic> peer_list::troubles() const {
@@ -111,7 +111,7 @@ std::vector<diagnostic> peer_list::troubles() const {
                                        "is probably a copy of that node's machine",
                                        host, cluster_.quoted_name(link.peer)),
                            fmt::format("Stop repld and PostgreSQL on the copy at {}.", host),
-                           "daemon"});
+                           cause_id::daemon});
     return all;
 }
 

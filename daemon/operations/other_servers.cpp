@@ -106,7 +106,7 @@ task<void> other_server_watch::check() {
          node_.server->last().core.state == server_state::stopped)) {
         const other_servers found = co_await find_other_servers(node_);
         if (found.refusal)
-            troubles.push_back({found.refusal->message, found.refusal->hint, "data"});
+            troubles.push_back({found.refusal->message, found.refusal->hint, cause_id::data});
     }
     if (std::exchange(holds_, !troubles.empty()) != !troubles.empty()) node_.server->observe_soon();
     node_.events.health.set("other servers", std::move(troubles));

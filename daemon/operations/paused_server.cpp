@@ -19,7 +19,8 @@ constexpr duration own_question_limit = std::chrono::seconds(3);
 constexpr duration majority_limit = std::chrono::minutes(10);
 constexpr duration majority_again = std::chrono::seconds(1);
 constexpr duration work_pause_interval = std::chrono::seconds(5);
-const activity late_resume{"pause", "resume the cluster", "Run \"replctl cluster resume\"."};
+const activity late_resume{cause_id::pause, "resume the cluster",
+                           "Run \"replctl cluster resume\"."};
 
 // The part of `cluster show` that is needed here.
 struct pause_report {

@@ -24,7 +24,8 @@ template <class Error>
     api::refusal why{std::move(headline)};
     for (const api::finding& f : findings) {
         if (f.is != verdict::refused && (f.is != verdict::blocked || force)) continue;
-        why.detail += fmt::format("{}{}: {}", why.detail.empty() ? "" : "\n", f.check, f.text);
+        why.detail +=
+            fmt::format("{}{}: {}", why.detail.empty() ? "" : "\n", f.check.name(), f.text);
         if (why.hint.empty()) why.hint = f.hint;
     }
     return why.detail.empty() ? std::nullopt : std::optional(why);

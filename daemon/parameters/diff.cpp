@@ -221,15 +221,15 @@ bool server_is_up(const node_services& node, node_id id) {
 }  // namespace
 
 task<std::vector<diagnostic>> difference_findings(node_services node) {
-    constexpr const char* check = "differences";
-    constexpr const char* skipped = "comparison";  // any other finding of that node explains it
+    constexpr cause_id check = cause_id::differences;
+    constexpr cause_id skipped =
+        cause_id::comparison;  // any other finding of that node explains it
     const diff_scope scope{.limit = diff_check_limit, .tests_logins = true, .checks_entries = true};
     const auto diff = co_await compare_nodes(node, scope);
     std::vector<diagnostic> found;
     const member* const primary = node.cluster.find(node.cluster.leader());
     if (!diff && primary != nullptr && server_is_up(node, primary->id))
-        found.push_back(api::diagnose(severity_level::warning, primary->name, skipped,
-                                      diff.error().message, diff_hint));
+        found.push_back(api::diagnose(primary->name, skipped, diff.error().message, diff_hint));
     if (!diff || node.cluster.state() == nullptr) co_return found;
     const std::vector<difference_group> groups = groups_of(diff->differences);
     for (const member& m : node.cluster.state()->members) {
@@ -241,7 +241,7 @@ task<std::vector<diagnostic>> difference_findings(node_services node) {
                                                   : severity_level::warning,
                                               m.name, check, g.sentence(), g.hint));
         if (diff->not_compared.contains(m.name) && server_is_up(node, m.id))
-            found.push_back(api::diagnose(severity_level::warning, m.name, skipped,
+            found.push_back(api::diagnose(m.name, skipped,
                                           not_compared_text(m.name, diff->not_compared.at(m.name)),
                                           diff_hint));
         if (diff->unmatched_entries.contains(m.name))
@@ -261,7 +261,7 @@ task<std::vector<diagnostic>> difference_findings(node_services node) {
 
 task<std::vector<api::finding>> difference_checks(node_services node, node_id to, bool restarted) {
     using verdict = api::finding::verdict;
-    constexpr const char* check = "configuration";  // switchover.cpp finds these by this name
+    constexpr cause_id check = cause_id::configuration;
     const diff_scope scope{diff_check_limit, true, to, restarted, restarted, true};
     const auto diff = co_await compare_nodes(node, scope);
     std::vector<api::finding> found;

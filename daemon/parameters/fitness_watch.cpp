@@ -201,7 +201,7 @@ std::vector<diagnostic> fitness_watch::problems() const {
              fmt::format("{} If that is intended, add the name to postgres.accept_differences in "
                          "its repld.yaml, and reload repld there.",
                          g.needs_restart ? R"(See "replctl cluster diff".)" : g.hint),
-             "fitness"});
+             cause_id::fitness});
         if (g.needs_restart)
             all.back().action = api::propose("cluster restart --pending", "Otherwise");
     }

@@ -55,7 +55,7 @@ std::optional<api::finding> pooler_coordinator::check_unreached(const member& m)
     const bool up =
         std::any_of(standbys.begin(), standbys.end(), [&](const auto& s) { return s.id == m.id; });
     return api::finding{
-        "poolers",
+        cause_id::poolers,
         up && last->poolers == node_status::poolers_abort ? verdict::blocked : verdict::warning,
         fmt::format(
             "the poolers of \"{}\" cannot be paused or rerouted because its repld is unreachable",
@@ -78,13 +78,13 @@ void pooler_coordinator::check(const std::map<node_id, api::server_facts>& facts
             any_answers = any_answers || !one.failure;
             for (const pinned_entry& each : find_pinned_entries(*cluster_.state(), m, one)) {
                 const bool breaks_writes = may_block && each.to == cluster_.id();
-                findings.push_back({"poolers", breaks_writes ? verdict::blocked : verdict::warning,
-                                    each.text,
+                findings.push_back({cause_id::poolers,
+                                    breaks_writes ? verdict::blocked : verdict::warning, each.text,
                                     each.hint + (breaks_writes ? " Or use --force." : "")});
             }
             if (one.failure)
                 findings.push_back(
-                    {"poolers", one.aborts ? verdict::blocked : verdict::warning,
+                    {cause_id::poolers, one.aborts ? verdict::blocked : verdict::warning,
                      fmt::format("{} on \"{}\" cannot be paused or rerouted: {}", one.name, m.name,
                                  *one.failure),
                      "If it is running, its clients will stay on the old primary. Check PgBouncer "
@@ -92,7 +92,8 @@ void pooler_coordinator::check(const std::map<node_id, api::server_facts>& facts
         }
     }
     if (any_answers && findings.size() == before)
-        findings.push_back({"poolers", verdict::good, "every pooler's console is responding"});
+        findings.push_back(
+            {cause_id::poolers, verdict::good, "every pooler's console is responding"});
 }
 
 task<result<void>> pooler_coordinator::hold(nonce operation, bool forced) {

@@ -42,13 +42,13 @@ std::string route_of(const config::pooler_section& how) {
 }
 
 activity routing_of(const pooler& which) {
-    return {"pooler", fmt::format("route {} to the primary", which.name()),
+    return {cause_id::pooler, fmt::format("route {} to the primary", which.name()),
             "Check poolers.console and poolers.route_command in repld.yaml, and the PgBouncer log.",
             true};
 }
 
 activity resuming_of(const pooler& which) {
-    return {"pooler", fmt::format("resume {}", which.name()),
+    return {cause_id::pooler, fmt::format("resume {}", which.name()),
             "Its clients are waiting. Run RESUME for each paused database on its console.", true};
 }
 
@@ -128,7 +128,8 @@ task<void> pooler_keeper::run() {
 }
 
 task<void> pooler_keeper::watch(config::pooler_section how) {
-    const activity probing{"pooler", fmt::format("connect to the console of {}", pooler_name(how)),
+    const activity probing{cause_id::pooler,
+                           fmt::format("connect to the console of {}", pooler_name(how)),
                            "While the pooler is down, its clients cannot connect. Run \"systemctl "
                            "start pgbouncer\" on that node, or correct "
                            "poolers.console in repld.yaml."};

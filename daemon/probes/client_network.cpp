@@ -165,7 +165,8 @@ task<void> client_network_watch::check() {
         findings.push_back(
             {fmt::format("clients cannot reach PostgreSQL at {}: interface {} is down",
                          each.address, each.interface),
-             "Repair the link, or remove the address from listen_addresses.", "client network"});
+             "Repair the link, or remove the address from listen_addresses.",
+             cause_id::client_network});
     events_.health.set("client network", std::move(findings));
     if (down_.empty() || now < switch_at_ || !cluster_.leads()) co_return;
     switch_at_ = now + switch_again_after;

@@ -9,7 +9,7 @@ namespace {
 
 constexpr duration override_interval = std::chrono::seconds(3);
 const activity override_removal{
-    "settings", "remove repld's override of a limit from postgresql.auto.conf",
+    cause_id::settings, "remove repld's override of a limit from postgresql.auto.conf",
     "Use ALTER SYSTEM RESET for the entries there whose value begins with \"+\"."};
 
 task<void> drop_overrides(server_service& server, health_monitor& health) {

@@ -131,7 +131,7 @@ task<diagnostic> login_watch::check_login() {
     const member* target = cluster_.find(to);
     if (works || (!up && !one.wrong_password) || target == nullptr) co_return diagnostic();
     co_return diagnostic{fmt::format("could not log in to \"{}\": {}", target->name, one.failure),
-                         login_hint(cluster_.own_member(), *target, one), "connections"};
+                         login_hint(cluster_.own_member(), *target, one), cause_id::connections};
 }
 
 task<bool> login_watch::take_other_password(node_id to) {

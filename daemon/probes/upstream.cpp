@@ -9,7 +9,7 @@ namespace {
 
 constexpr duration upstream_limit = std::chrono::seconds(2);
 const activity upstream_queries{
-    "upstream", "query the upstream server",
+    cause_id::upstream, "query the upstream server",
     "Run \"replctl doctor\" to test the connections between the nodes."};
 
 }  // namespace

@@ -155,7 +155,7 @@ files_found look_at_files(const config::host_config& accepted,
         found.troubles.push_back(trouble_of(own.error()));
         found.ended = load_ended_certificate(accepted, shown);
         if (found.ended) {
-            found.troubles.back().check = "certificate";
+            found.troubles.back().check = cause_id::certificate;
             found.troubles.back().hint =
                 "Renew the certificate or the CA certificate. Until then, only members that "
                 "already know it will accept it.";

@@ -213,13 +213,16 @@ std::vector<diagnostic> node_parts::host_troubles() const {
     if (!login.trouble().text.empty()) all.push_back(login.trouble());
     if (server && !server->login().text.empty())
         all.push_back({fmt::format("repld cannot log in to PostgreSQL: {}", server->login().text),
-                       server->login().hint, "", server->login().cause});
+                       server->login().hint,
+                       {},
+                       server->login().cause});
     if (!login.entry_trouble().empty())
         all.push_back({login.entry_trouble(), "Check repld.yaml on that node."});
     if (!core.core().view().state_written)
         all.push_back(
             {fmt::format("cannot write the state directory \"{}\"", config.paths.state.string()),
-             "This node does not vote until the directory is writable.", "state directory"});
+             "This node does not vote until the directory is writable.",
+             cause_id::state_directory});
     if (core.state_disk_is_full())
         all.push_back({fmt::format("No space left on the file system of the state directory "
                                    "\"{}\"; repld is using its reserved space",

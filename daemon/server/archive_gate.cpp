@@ -21,8 +21,8 @@ constexpr duration publish_before_task_limit = std::chrono::milliseconds(200);
 constexpr duration hold_after_start = std::chrono::seconds(3);
 constexpr duration gate_retry_interval = std::chrono::seconds(2);
 
-const activity gate_state_written{"archive", "write the state of the archive gate"};
-const activity gate_installed{"archive", "put the archive gate into restore_command"};
+const activity gate_state_written{cause_id::archive, "write the state of the archive gate"};
+const activity gate_installed{cause_id::archive, "put the archive gate into restore_command"};
 
 std::string why_unprotected(postgres::gate_obstacle obstacle, const std::string& program) {
     switch (obstacle) {

@@ -41,7 +41,7 @@ diagnostic explain_login(const error& e) {
     std::string text = logging::redact(e.detail.empty() ? e.message : e.detail);
     for (char& c : text)
         if (c == '\n') c = ' ';
-    return {std::move(text), login_remedy(e), "", e.kind};
+    return {std::move(text), login_remedy(e), {}, e.kind};
 }
 
 error why_unreadable(const postgres::observation& seen) {

@@ -112,7 +112,7 @@ private:
         return {std::move(text),
                 "Repair the archive or restore_command. Streaming and failovers do not need it, "
                 "but a standby that has fallen far behind does.",
-                "archive"};
+                cause_id::archive};
     }
 
     postgres::local_server& server_;

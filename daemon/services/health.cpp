@@ -33,7 +33,7 @@ void health_monitor::failed(const activity& what, const error& why) {
         text = prefix + ": " + text;
     // PostgreSQL's errors may quote a connection string, and this text leaves the host.
     diagnostic problem{logging::redact(text), why.hint.empty() ? what.hint : why.hint, what.check,
-                       why.kind};
+                       why.kind, what.check.traits().severity};
     failure& known = failures_.try_emplace(what.action, failure{{}, now, now, {}}).first->second;
     if (problem.text != known.problem.text && !what.logged_elsewhere) log_.warning(problem.text);
     known.problem = std::move(problem);

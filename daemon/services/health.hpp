@@ -17,7 +17,7 @@ namespace repld {
 
 // Something that the daemon retries until it works.
 struct activity {
-    std::string check;  // its name in `doctor` and the metrics: "slots"
+    reported_cause check;
     std::string
         action;  // identifies it, and completes "could not ...": "write the metadata schema"
     std::string hint{};  // for errors that have none

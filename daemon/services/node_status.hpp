@@ -125,6 +125,8 @@ struct node_status {
     [[nodiscard]] std::string build() const {
         return program_version + " (commit " + program_commit + ")";
     }
+    // Its server needs a rewind, a clone or another repair, whatever else happens to the node.
+    [[nodiscard]] bool needs_repair() const { return repair || !advice.empty(); }
     [[nodiscard]] bool is_running() const { return state == running; }
     // PostgreSQL starts no WAL receiver until it has replayed the WAL that it has.
     [[nodiscard]] bool awaits_delay() const {

@@ -11,26 +11,28 @@ namespace {
 constexpr duration retries_over_after = std::chrono::seconds(3);
 
 activity task_activity(const server_task& what) {
-    const auto named = [](const char* check, const char* action) {
+    const auto named = [](cause_id check, const char* action) {
         return activity{check, action,
                         "repld keeps retrying; see the repld and PostgreSQL logs on that node.",
                         true};
     };
     if (std::holds_alternative<set_commit_rule>(what))
-        return named("synchronous", "change synchronous_standby_names");
+        return named(cause_id::synchronous, "change synchronous_standby_names");
     if (std::holds_alternative<follow_upstream>(what))
-        return named("follow", "point PostgreSQL at its upstream");
+        return named(cause_id::follow, "point PostgreSQL at its upstream");
     if (std::holds_alternative<rejoin_server>(what))
-        return {"rejoin", "rejoin the cluster", "", true};  // the next step has the advice
+        return {cause_id::rejoin, "rejoin the cluster", "", true};  // the next step has the advice
     if (std::holds_alternative<promote_server>(what))
-        return named("promotion", "promote PostgreSQL");
-    if (std::holds_alternative<start_standby>(what)) return {"start", "start PostgreSQL", "", true};
-    if (std::holds_alternative<restart_server>(what)) return named("start", "start PostgreSQL");
+        return named(cause_id::promotion, "promote PostgreSQL");
+    if (std::holds_alternative<start_standby>(what))
+        return {cause_id::start, "start PostgreSQL", "", true};
+    if (std::holds_alternative<restart_server>(what))
+        return named(cause_id::start, "start PostgreSQL");
     if (std::holds_alternative<fence_server>(what) || std::holds_alternative<stop_server>(what))
-        return named("stop", "stop PostgreSQL");
+        return named(cause_id::stop, "stop PostgreSQL");
     if (std::holds_alternative<freeze_server>(what))
-        return named("election", "detach PostgreSQL from its upstream");
-    return named("server task", "complete an operation on PostgreSQL");
+        return named(cause_id::election, "detach PostgreSQL from its upstream");
+    return named(cause_id::server_task, "complete an operation on PostgreSQL");
 }
 
 }  // namespace

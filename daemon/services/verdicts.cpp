@@ -24,20 +24,21 @@ const diagnostic* trouble_with(const node_status& status, const auto& is_wanted)
 }
 
 const diagnostic* full_disk_of(const node_status& status) {
-    return trouble_with(status, [](const diagnostic& t) { return t.check == "disk"; });
+    return trouble_with(status, [](const diagnostic& t) { return t.check == cause_id::disk; });
 }
 
 // The core's view is not enough, because in a pause the core leaves the server alone.
 api::obstacles why_not_serving(const verdict_facts& f) {
     const auto because = [](obstacle_cause cause, std::string text,
                             std::string hint = next_step_hint) {
-        return api::obstacles{{cause, std::move(text), "lease", std::move(hint)}};
+        return api::obstacles{{cause, std::move(text), cause_id::lease, std::move(hint)}};
     };
     const server_state server = f.seen.state;
     if (f.upgrading) return because(obstacle_cause::upgrading, "a major upgrade is in progress");
     if (f.state.paused && f.state.paused->work == 0 && server == server_state::stopped)
-        return with_action({obstacle_cause::server_down, "PostgreSQL is not running", "lease"},
-                           api::propose("node service --action start"));
+        return with_action(
+            {obstacle_cause::server_down, "PostgreSQL is not running", cause_id::lease},
+            api::propose("node service --action start"));
     if (!f.view.writable) return because(obstacle_cause::not_writable, f.view.state);
     switch (server) {
         case server_state::primary: return {};
@@ -52,7 +53,7 @@ api::obstacles why_not_serving(const verdict_facts& f) {
             if (!f.state.paused)
                 return because(obstacle_cause::not_responding, "PostgreSQL is not responding");
             return with_action(
-                {obstacle_cause::not_responding, "PostgreSQL is not responding", "lease"},
+                {obstacle_cause::not_responding, "PostgreSQL is not responding", cause_id::lease},
                 api::propose("node service --action restart --force",
                              "If it is stuck in a shutdown"));
         default: return because(obstacle_cause::server_down, "PostgreSQL is not running");
@@ -63,12 +64,13 @@ api::obstacles why_not_serving(const verdict_facts& f) {
 api::obstacles why_writes_fail(const verdict_facts& f) {
     const auto fails_with = [&f](error_kind cause) {
         return trouble_with(f.status, [cause](const diagnostic& t) {
-            return t.check == "metadata" && t.cause == cause;
+            return t.check == cause_id::metadata && t.cause == cause;
         });
     };
     if (f.seen.flush_stall >= commit_patience)
         return {{obstacle_cause::wal_stalled,
-                 "commits are blocked, because the disk does not complete WAL writes", "WAL writes",
+                 "commits are blocked, because the disk does not complete WAL writes",
+                 cause_id::wal_writes,
                  "Check the storage of pg_wal. A standby that is ready takes over after "
                  "recovery_limit, "
                  "unless automatic failover is off; to fail over sooner, power off that host."}};
@@ -76,8 +78,9 @@ api::obstacles why_writes_fail(const verdict_facts& f) {
         return {{obstacle_cause::wraparound, "PostgreSQL has run out of transaction IDs", t->check,
                  t->hint}};
     const auto leave_host = [](obstacle_cause cause, const char* text) {
-        return with_action({cause, text, "commits"}, api::propose("standby switchover --force",
-                                                                  "To resume writes on a standby"));
+        return with_action(
+            {cause, text, cause_id::commits},
+            api::propose("standby switchover --force", "To resume writes on a standby"));
     };
     if (f.seen.fault == error_kind::disk_full || fails_with(error_kind::disk_full) != nullptr)
         return leave_host(obstacle_cause::disk_full, "writes fail, because its disk is full");
@@ -93,22 +96,23 @@ api::obstacles why_some_writes_fail(const verdict_facts& f) {
     if (f.seen.fault == error_kind::out_of_resources ||
         f.seen.fault == error_kind::too_many_connections)
         return {{obstacle_cause::no_sessions, "PostgreSQL cannot open new sessions",
-                 "configuration", R"(Run "replctl doctor" to see its error.)", true}};
+                 cause_id::configuration, R"(Run "replctl doctor" to see its error.)", true}};
     if (f.seen.without_session && f.seen.commits_wait)
         return {{obstacle_cause::other,
-                 "repld cannot log in to see whether standbys confirm commits", "configuration",
-                 R"(Run "replctl doctor".)", true}};
+                 "repld cannot log in to see whether standbys confirm commits",
+                 cause_id::configuration, R"(Run "replctl doctor".)", true}};
     if (f.read_only_at.empty()) return {};
     return {{obstacle_cause::read_only,
              fmt::format("default_transaction_read_only is on ({}), so only sessions that turn it "
                          "off can write",
                          f.read_only_at),
-             "commits", "Unless that is intended, turn it off there and reload PostgreSQL.", true}};
+             cause_id::commits, "Unless that is intended, turn it off there and reload PostgreSQL.",
+             true}};
 }
 
 api::obstacle guard_obstacle(const node_status& status) {
     return {obstacle_cause::guard, fmt::format("its guard is not working: {}", status.guard),
-            "guard",
+            cause_id::guard,
             R"(Run "systemctl status repld-guard" and "replctl daemon status" on that node.)"};
 }
 
@@ -127,7 +131,7 @@ api::obstacles why_commits_wait(const cluster_state& state, const server_observa
     const bool strict = state.settings.strict && managed;
     if (seen.commits_wait && !state.sync && wanted == 0)
         return {{obstacle_cause::no_majority,
-                 "commits are held until a majority of the voters responds", "commits",
+                 "commits are held until a majority of the voters responds", cause_id::commits,
                  R"(Run "replctl doctor" to test the links.)"}};
     const unsigned needed = strict ? wanted : confirming_standbys(state, seen);
     const auto streaming = std::ranges::count(seen.standbys, 1U, &standby_seen::connections);
@@ -136,7 +140,7 @@ api::obstacles why_commits_wait(const cluster_state& state, const server_observa
                  fmt::format(
                      "commits are blocked, because {}{} of the {} required standbys are streaming",
                      strict ? "strict is on and " : "", streaming, needed),
-                 "synchronous",
+                 cause_id::synchronous,
                  strict ? "Start or join a standby. To let commits proceed without one, run "
                           "\"replctl cluster settings strict off\"."
                  : may_continue_alone(state)
@@ -146,11 +150,11 @@ api::obstacles why_commits_wait(const cluster_state& state, const server_observa
     if (strict)
         return {{obstacle_cause::unconfirmed,
                  "commits are blocked, because strict is on and the standbys do not confirm them",
-                 "synchronous",
+                 cause_id::synchronous,
                  "The lag in \"replctl cluster show\" identifies the standby. Check its disk, its "
                  "network and, with remote_apply, its replay."}};
     return {{obstacle_cause::unconfirmed,
-             "commits are waiting unusually long for synchronous standbys", "commits",
+             "commits are waiting unusually long for synchronous standbys", cause_id::commits,
              managed ? R"(To replace a slow standby, run "replctl node set NODE synchronous=off".)"
                      : "Check the standbys that your synchronous_standby_names lists."}};
 }
@@ -168,15 +172,21 @@ api::obstacles agreed_obstacles(const cluster_state& state, node_id id) {
         return {{obstacle_cause::leaving, "it is being removed from the cluster"}};
     api::obstacles all;
     if (m->drained)
-        all.push_back({obstacle_cause::drained, "it is drained", "",
+        all.push_back({obstacle_cause::drained,
+                       "it is drained",
+                       {},
                        fmt::format(R"(Run "replctl node undrain {}" first.)", m->name)});
     if (m->priority <= 0)
         all.push_back(
-            {obstacle_cause::priority, "its priority is 0", "",
+            {obstacle_cause::priority,
+             "its priority is 0",
+             {},
              fmt::format(R"(To allow it, run "replctl node set {} priority=100".)", m->name)});
     if (state.sync && !state.sync->members.contains(id))
         all.push_back(
-            {obstacle_cause::not_synchronous, "it is not a synchronous standby", "",
+            {obstacle_cause::not_synchronous,
+             "it is not a synchronous standby",
+             {},
              R"(Choose one that is, or make room with "replctl node set NODE synchronous=off".)"});
     return all;
 }
@@ -204,10 +214,13 @@ api::obstacles why_no_takeover(const verdict_facts& facts) {
     add(runs, obstacle_cause::needs_restart, seen.start_again);
     // A failover restarts it without the target, but a switchover would not wait for that.
     if (const diagnostic* target = trouble_with(
-            facts.status, [](const diagnostic& t) { return t.check == "recovery target"; }))
+            facts.status, [](const diagnostic& t) { return t.check == cause_id::recovery_target; }))
         all.push_back({obstacle_cause::needs_restart,
-                       "it must be restarted without its recovery target; a failover does that", "",
-                       target->hint, true, target->action});
+                       "it must be restarted without its recovery target; a failover does that",
+                       {},
+                       target->hint,
+                       true,
+                       target->action});
     // Causes come before their effect.
     std::stable_partition(all.begin(), all.end(), [](const api::obstacle& each) {
         return each.cause != obstacle_cause::not_synchronous;
@@ -218,7 +231,7 @@ api::obstacles why_no_takeover(const verdict_facts& facts) {
         "its lag exceeds max_lag", true);
     if (facts.status.guard_failed()) all.push_back(guard_obstacle(facts.status));
     if (seen.fault == error_kind::data_damaged)
-        all.push_back({obstacle_cause::damaged, "its data is damaged", "configuration",
+        all.push_back({obstacle_cause::damaged, "its data is damaged", cause_id::configuration,
                        facts.status.advice, false, facts.status.repair});
     if (const diagnostic* disk = full_disk_of(facts.status))
         all.push_back({obstacle_cause::disk_full, disk->text, disk->check, disk->hint});

@@ -20,7 +20,7 @@ constexpr duration slot_answer_limit = std::chrono::seconds(2);
 constexpr duration other_slots_interval = std::chrono::seconds(10);
 constexpr const char* other_slots_name = "other-slots";  // in the state directory
 constexpr std::size_t other_slots_bytes_max = 1024 * 1024;
-const activity other_slots_record{"slots", "record the replication slots of other tools"};
+const activity other_slots_record{cause_id::slots, "record the replication slots of other tools"};
 
 // Finds the slots whose consumers now read from the primary.
 constexpr const char* used_on_primary =
@@ -190,7 +190,8 @@ task<void> foreign_slot_keeper::drop_replaced_logical(postgres::connection& upst
             "AND slot_name = " +
                 postgres::quote_literal(name),
             slot_answer_limit);
-        const activity dropping{"logical slots", fmt::format("drop logical slot \"{}\"", name),
+        const activity dropping{cause_id::logical_slots,
+                                fmt::format("drop logical slot \"{}\"", name),
                                 "It dates from this node's time as primary and retains WAL.", true};
         events_.health.report(dropping, gone);
         if (gone && *gone == "0") continue;

@@ -20,9 +20,9 @@ using postgres::quote_literal;
 constexpr duration slot_statement_limit = std::chrono::seconds(5);
 constexpr const char* slot_record_file = "slot-copies";  // in the state directory
 constexpr std::size_t slot_record_bytes_max = std::size_t{4} * 1024 * 1024;
-const activity slot_recording{"slots", "record the copies of replication slots",
+const activity slot_recording{cause_id::slots, "record the copies of replication slots",
                               "Replication slots are not copied to this node until it can."};
-const activity slot_parameters{"slots", "set the parameters for slot synchronization"};
+const activity slot_parameters{cause_id::slots, "set the parameters for slot synchronization"};
 
 // The join yields one row even without slots. Some columns only exist in later versions. A
 // walsender of this daemon, as in clear_feedback(), is no consumer.

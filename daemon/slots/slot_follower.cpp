@@ -460,7 +460,7 @@ void slot_follower::report_orphans(const server_slots& local) {
              fmt::format("To resume its consumer, switch over to this node. Otherwise run SELECT "
                          "pg_drop_replication_slot('{}') there.",
                          slot.name),
-             "slots"});
+             cause_id::slots});
     }
     events_.health.set(orphans_source, std::move(found));
 }
@@ -480,7 +480,7 @@ void slot_follower::report_stalled_sync() {
                          waiting.first),
              "Look for errors of the slot sync worker in that node's server log. The worker needs "
              "hot_standby_feedback, and a standby that streams from the primary.",
-             "slots"});
+             cause_id::slots});
     }
     events_.health.set(stalled_sync_source, std::move(found));
 }

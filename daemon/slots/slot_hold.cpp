@@ -156,7 +156,7 @@ void slot_acknowledger::warn() const {
             {fmt::format(R"(the consumer of slot "{}" may be ahead since the failover at {}, and )"
                          "then skips changes without an error{}",
                          name, to_string(risk.fork), held),
-             fmt::format("{} {}", check, then), "slots"});
+             fmt::format("{} {}", check, then), cause_id::slots});
     }
     node_.events.health.set("slot consumers", std::move(found));
 }

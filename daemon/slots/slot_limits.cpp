@@ -30,8 +30,9 @@ WHERE slot_name = ANY ('{{{}}}') AND NOT active AND pg_is_in_recovery() AND rest
   AND inactive_since < now() - current_setting('idle_replication_slot_timeout')::interval / 3
   AND current_setting('idle_replication_slot_timeout') <> '0')";
 
-const activity feedback_release{"slots", "release the rows that an unused slot keeps from VACUUM"};
-const activity copy_removal{"slots", "drop a copy of a slot that has to give way"};
+const activity feedback_release{cause_id::slots,
+                                "release the rows that an unused slot keeps from VACUUM"};
+const activity copy_removal{cause_id::slots, "drop a copy of a slot that has to give way"};
 
 result<std::uint64_t> free_space_in(const std::filesystem::path& directory) {
     std::error_code failed;

@@ -33,9 +33,9 @@ constexpr duration transient_patience = 60s;
 // Beyond this they are not kept for a node that is away, which then reports its copies as lost.
 constexpr std::size_t dropped_slots_max = 1000;
 constexpr const char* readiness_source = "slot readiness";
-const activity slot_survey{"slots", "read the replication slots",
+const activity slot_survey{cause_id::slots, "read the replication slots",
                            "Their copies on the standbys do not advance."};
-const activity slot_file_reading{"slots", "read the files of the logical slots"};
+const activity slot_file_reading{cause_id::slots, "read the files of the logical slots"};
 
 // repmgr's slots served the standbys that repld has adopted.
 bool is_foreign_slot(std::string_view name) {
@@ -430,7 +430,7 @@ void slot_publisher::warn_of_standbys(std::vector<diagnostic>& found) {
                 (!may_pass || now - *since > transient_patience))
                 found.push_back({.text = group.text(),
                                  .hint = group.copy.hint,
-                                 .check = "slots",
+                                 .check = cause_id::slots,
                                  .action = group.copy.action});
         }
     }
@@ -453,7 +453,7 @@ void slot_publisher::warn_of_idle_slots(std::vector<diagnostic>& found) {
                                          name),
                              "Bring its standby back or unregister it. With slot_failover on and "
                              "strict off, repld removes absent members from the list.",
-                             "slots"});
+                             cause_id::slots});
     for (const slot_info& slot : slots_)
         if (!slot.invalid && settings.slot_failover && !slot.excluded &&
             bytes_between(slot.restart, local_.wal_end) > settings.slot_retention_bytes)
@@ -463,14 +463,14 @@ void slot_publisher::warn_of_idle_slots(std::vector<diagnostic>& found) {
                              fmt::format("Start its consumer, or run SELECT "
                                          "pg_drop_replication_slot('{}') on the primary.",
                                          slot.name),
-                             "slots"});
+                             cause_id::slots});
     for (const slot_info& slot : slots_)
         if (slot.invalid && settings.slot_failover && !slot.excluded)
             found.push_back(
                 {fmt::format(
                      R"(replication slot "{}" has been invalidated, so its consumer cannot resume)",
                      slot.name),
-                 invalid_slot_hint, "slots"});
+                 invalid_slot_hint, cause_id::slots});
     idle_since_ = std::move(idle_since);
 }
 
@@ -565,7 +565,7 @@ void slot_publisher::check_switchover(node_id target, bool preview,
     if (m == nullptr || m->role != node_role::data || !cluster_.state()->settings.slot_failover)
         return;
     if (!is_current())
-        return findings.push_back({"slots", api::finding::verdict::blocked,
+        return findings.push_back({cause_id::slots, api::finding::verdict::blocked,
                                    "could not read the primary's replication slots",
                                    "Try again, or use --force."});
     for (api::finding& found : switchover_findings(status(), m->name, preview))

@@ -162,7 +162,7 @@ std::vector<api::finding> switchover_findings(const std::vector<api::slot_status
         const copy_state state = group.copy.state;
         const bool needs_consumer =
             state == copy_state::waiting_for_consumer || state == copy_state::syncing;
-        api::finding found{"slots", verdict::warning, group.text(), group.copy.hint};
+        api::finding found{cause_id::slots, verdict::warning, group.text(), group.copy.hint};
         if (preview && state == copy_state::restart_required) {
             found.hint =
                 "The switchover restarts the standby first, while the primary serves. If it is the "
@@ -177,7 +177,7 @@ std::vector<api::finding> switchover_findings(const std::vector<api::slot_status
         findings.push_back(std::move(found));
     }
     if (findings.empty())
-        findings.push_back({"slots", verdict::good,
+        findings.push_back({cause_id::slots, verdict::good,
                             fmt::format("every replication slot is ready on \"{}\"", target)});
     return findings;
 }

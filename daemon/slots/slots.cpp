@@ -41,11 +41,11 @@ constexpr const char* drop_behind_sql =
     "pg_catalog.pg_replication_slots, pg_catalog.pg_control_checkpoint() c WHERE slot_name = {} "
     "AND restart_lsn < '{}' AND (slot_name <> 'repld_rewind' OR restart_lsn < c.redo_lsn)";
 
-const activity slot_upkeep{"slots", "maintain the replication slots",
+const activity slot_upkeep{cause_id::slots, "maintain the replication slots",
                            "Without its slot, a standby can lose WAL that it needs."};
-const activity synchronized_slots_upkeep{"slots", "update synchronized_standby_slots",
+const activity synchronized_slots_upkeep{cause_id::slots, "update synchronized_standby_slots",
                                          "Logical subscribers may wait for a former member."};
-const activity standby_settings{"settings", "apply the standby settings of repld.yaml"};
+const activity standby_settings{cause_id::settings, "apply the standby settings of repld.yaml"};
 
 bool is_own_slot(const postgres::slot_facts& slot) {
     return is_repld_slot(slot.name) && !is_helper_slot(slot.name);
@@ -198,7 +198,7 @@ void slot_keeper::report_overrun_delays(const cluster_state& s) {
              .hint =
                  "Re-clone it if that WAL is gone. Raise slot_retention to the WAL that is written "
                  "during the delay, or give it a WAL archive.",
-             .check = "slots",
+             .check = cause_id::slots,
              .severity = severity_level::problem});
     }
     events_.health.set("delayed standbys", std::move(found));
@@ -332,7 +332,7 @@ task<bool> slot_keeper::enforce_retention(std::uint64_t bytes) {
         const auto gone = co_await server_->instance().query_value(std::move(drop), drop_limit);
         if (gone && *gone == "0") continue;
         dropped = dropped || gone.has_value();
-        const activity dropping{"slots",
+        const activity dropping{cause_id::slots,
                                 fmt::format("drop slot \"{}\" (slot_retention)", slot.name),
                                 "Its WAL may fill the disk.", true};
         events_.health.report(dropping, gone);

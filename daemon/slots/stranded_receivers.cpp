@@ -63,7 +63,7 @@ std::optional<diagnostic> check_boundary(const postgres::observation& seen,
                     "streaming_wals_directory) is \"{}\", run \"touch {}.partial\" there as its "
                     "user. Then start it again.",
                     name(fork->timeline, lsn{fork->end.value - 1}), name(child, fork->end)),
-        "archive"};
+        cause_id::archive};
 }
 
 task<void> check_receivers(const node_services& node, receivers& known) {
@@ -105,7 +105,7 @@ task<void> check_receivers(const node_services& node, receivers& known) {
                          "move away \"{}\" and all later segments, partial ones too. Then run "
                          "\"touch {}.partial\" there as its user, and start it again.",
                          fork_segment(fork->timeline), fork_segment(child)),
-             "archive"});
+             cause_id::archive});
     }
     node.events.health.set("stranded receivers", std::move(found));
 }

@@ -16,6 +16,7 @@
 #include "logging/redact.hpp"
 #include "services/reporting.hpp"
 #include "services/verdicts.hpp"
+#include "status/root_causes.hpp"
 
 namespace repld {
 
@@ -155,7 +156,7 @@ std::string describe_link_failure(const cluster_picture& c, const member& m) {
 
 diagnostic warn_unreachable(const cluster_picture& c, const member& m,
                             const api::member_report& line) {
-    diagnostic w{.check = "daemon", .node = m.name};
+    diagnostic w{.check = cause_id::daemon, .node = m.name};
     w.detail = describe_link_failure(c, m);
     if (const node_id other = still_in_contact_with(c, m.id)) {
         w.text =
@@ -196,22 +197,24 @@ void warn_of_replication(const cluster_picture& c, const member& m, const node_s
                          warning_list& warnings) {
     const node_id upstream = c.state.find(s.upstream) != nullptr ? s.upstream : c.view.leader;
     const std::string why = s.reason.empty() ? "" : ": " + s.reason;
-    diagnostic w{.hint = s.advice, .check = "streaming", .action = s.repair, .node = m.name};
+    diagnostic w{
+        .hint = s.advice, .check = cause_id::streaming, .action = s.repair, .node = m.name};
     if (s.state == node_status::fenced) {
-        w.check = "lease";
+        w.check = cause_id::lease;
         w.text = fmt::format("former primary \"{}\" is fenced and read-only{}", m.name, why);
         w.hint = explain_hint;
     } else if (!s.is_running()) {
         w.text = fmt::format("PostgreSQL on \"{}\" is not available ({}){}", m.name, s.state, why);
         if (is_left_stopped(c, s)) {
             // A start on the wrong data would be refused.
-            const auto data = std::ranges::find(s.troubles, "data", &diagnostic::check);
+            const auto data =
+                std::ranges::find(s.troubles, reported_cause(cause_id::data), &diagnostic::check);
             w.hint = data != s.troubles.end() ? data->hint : "";
             w.action = data != s.troubles.end() ? data->action
                                                 : api::propose("node service --action start");
         }
     } else if (c.view.leader != 0 && s.awaits_delay() && w.hint.empty()) {
-        w.check = "replay";
+        w.check = cause_id::replay;
         w.text = fmt::format("standby \"{}\" will stream from {} once it has replayed its WAL{}",
                              m.name, c.name(upstream), why);
     } else if (c.view.leader != 0 && !s.streaming) {
@@ -229,7 +232,7 @@ void warn_of_replication(const cluster_picture& c, const member& m, const node_s
             w.action =
                 api::propose("node rejoin --dry-run", "To see what it needs in the pause", m.name);
     } else if (s.replay_paused) {
-        w.check = "replay";
+        w.check = cause_id::replay;
         w.text = fmt::format("WAL replay on standby \"{}\" is paused", m.name);
         w.action = api::propose("standby replay resume", "", m.name);
         w.severity = severity_level::warning;  // an operator's choice
@@ -239,7 +242,8 @@ void warn_of_replication(const cluster_picture& c, const member& m, const node_s
     warnings.push_back(std::move(w));
 }
 
-bool is_reported(const warning_list& warnings, const std::string& node, const std::string& check) {
+bool is_reported(const warning_list& warnings, const std::string& node,
+                 const reported_cause& check) {
     return std::ranges::any_of(warnings,
                                [&](const auto& w) { return w.node == node && w.check == check; });
 }
@@ -254,15 +258,15 @@ void warn_of_member(const cluster_picture& c, const member& m, warning_list& war
         for (diagnostic each : *reported) {
             each.node = m.name;
             each.text = fmt::format("node \"{}\": {}", m.name, each.text);
-            each.peer = each.check == "daemon" ? m.name : upstream;
-            if (each.check.empty()) each.check = "configuration";
+            each.peer = each.check == cause_id::daemon ? m.name : upstream;
+            if (each.check.empty()) each.check = cause_id::configuration;
             warnings.push_back(std::move(each));
         }
     // A "no" is among the troubles.
     if (const auto path = s.archive && m.id == c.view.leader ? s.archive->verdict : std::nullopt;
         path && path->answer == api::archive_verdict::unknown && !path->hint.empty())
-        warnings.push_back(api::diagnose(severity_level::warning, m.name, "archive contents",
-                                         path->text, path->hint));
+        warnings.push_back(api::diagnose(severity_level::warning, m.name,
+                                         cause_id::archive_contents, path->text, path->hint));
     if (const auto defect = defect_of(s); defect && !is_reported(warnings, m.name, defect->check))
         warnings.push_back(
             {.text = fmt::format(R"(node "{}" cannot be primary because {})", m.name, defect->text),
@@ -272,7 +276,7 @@ void warn_of_member(const cluster_picture& c, const member& m, warning_list& war
              .node = m.name});
     if (s.guard_disabled())  // an operator's choice
         warnings.push_back(api::diagnose(
-            severity_level::warning, m.name, "guard",
+            severity_level::warning, m.name, cause_id::guard,
             fmt::format("the guard on node \"{}\" is disabled: if repld hangs or is "
                         "killed, PostgreSQL keeps accepting writes after its lease expires",
                         m.name),
@@ -288,7 +292,7 @@ diagnostic warn_no_majority(const cluster_picture& c, std::size_t reached) {
         lost.push_back(c.name(m.id));
         details.push_back(describe_link_failure(c, m));
     }
-    diagnostic w{.check = "voters"};
+    diagnostic w{.check = cause_id::voters};
     w.text =
         fmt::format("no quorum: this node, {}, is cut off from {} and reaches only {} of {} voters",
                     c.name(c.self), fmt::join(lost, ", "), reached, c.state.voters.size());
@@ -309,7 +313,7 @@ void warn_of_commits(const std::string& name, const node_status& primary, warnin
     api::obstacles all = primary.commits.value_or(api::obstacles());
     // This node has yet to hear of its election.
     if (!primary.commits && (!primary.writable || !primary.is_running()))
-        all.push_back({.check = "lease", .hint = explain_hint});
+        all.push_back({.check = cause_id::lease, .hint = explain_hint});
     for (const api::obstacle& each : all) {
         if (is_reported(warnings, name, each.check)) continue;
         diagnostic w{.text = fmt::format(R"(node "{}": {})", name, each.text),
@@ -318,7 +322,7 @@ void warn_of_commits(const std::string& name, const node_status& primary, warnin
                      .action = each.action,
                      .node = name};
         // The node makes a trouble of any other obstacle, unless it is brief or may be intended.
-        if (each.check != "lease") {
+        if (each.check != cause_id::lease) {
             w.severity = severity_level::warning;
         } else {
             const bool steady =
@@ -347,7 +351,7 @@ void warn_of_primary(const cluster_picture& c, api::cluster_report& report) {
         return warn_of_commits(*report.leader, c.board.last(c.view.leader), report.warnings);
     for (const member& m : c.state.members)
         if (still_in_contact_with(c, m.id) != 0) return;
-    diagnostic w{"there is no primary: no node holds the lease", explain_hint, "primary"};
+    diagnostic w{"there is no primary: no node holds the lease", explain_hint, cause_id::primary};
     std::vector<std::string> states{fmt::format("{}: {}.", c.name(c.self), c.view.state)};
     for (const api::member_report& node : report.nodes) {
         if (!node.reachable || node.role == member_role::witness || node.reason.empty()) continue;
@@ -376,7 +380,7 @@ void warn_of_redundancy(const cluster_picture& c, api::cluster_report& report) {
         return;
     // A standby that is down has a warning of its own.
     diagnostic w = api::diagnose(
-        severity_level::warning, std::nullopt, "redundancy",
+        std::nullopt, cause_id::redundancy,
         fmt::format("no standby is available, so there can be no failover if {} fails",
                     c.name(c.view.leader)),
         "Add a standby with \"replctl cluster token\" and \"replctl node join ADDRESS\".");
@@ -393,7 +397,7 @@ void warn_of_placement(const cluster_picture& c, api::cluster_report& report) {
         if (m.drained)
             report.warnings.push_back(
                 {.text = fmt::format("node \"{}\" is drained", m.name),
-                 .check = "drain",
+                 .check = cause_id::drain,
                  .severity = severity_level::warning,
                  .action = api::propose("node undrain " + m.name, "When the maintenance is done"),
                  .node = m.name,
@@ -406,9 +410,9 @@ void warn_of_placement(const cluster_picture& c, api::cluster_report& report) {
     if (const auto gap = similar_locations(c.state))
         report.warnings.push_back(
             api::diagnose(by_location ? severity_level::critical : severity_level::warning,
-                          std::nullopt, "survive", gap->text, gap->hint));
+                          std::nullopt, cause_id::survive, gap->text, gap->hint));
     for (const placement_gap& gap : placement_gaps(c.state))
-        report.warnings.push_back({gap.text, gap.hint, "survive"});
+        report.warnings.push_back({gap.text, gap.hint, cause_id::survive});
 }
 
 void warn_of_mixed_versions(const cluster_picture& c, api::cluster_report& report) {
@@ -424,7 +428,7 @@ void warn_of_mixed_versions(const cluster_picture& c, api::cluster_report& repor
         sentences.push_back(fmt::format("Version {}: {}.", build, quoted_names(c.state, ids)));
     report.warnings.push_back({.text = "the members run different versions of repld",
                                .hint = "Install the same version of repld on every member.",
-                               .check = "repld versions",
+                               .check = cause_id::repld_versions,
                                .severity = severity_level::warning,  // normal during an upgrade
                                .detail = fmt::to_string(fmt::join(sentences, " "))});
 }
@@ -437,7 +441,7 @@ void warn_of_lost_commits(const cluster_picture& c, api::cluster_report& report)
          .hint = fmt::format(
              "Copy what you need from a member that has diverged, then run \"{}\" to rewind it.",
              accept_loss_command),
-         .check = "confirmed WAL",
+         .check = cause_id::confirmed_wal,
          .detail = "Members that have this WAL are not rewound or cloned meanwhile."});
 }
 
@@ -449,13 +453,13 @@ void warn_of_failover_suspended(const cluster_picture& c, api::cluster_report& r
              .hint =
                  "Run \"replctl cluster status --operation\" to see its progress. The cluster "
                  "resumes automatically when it completes; \"replctl cluster abort\" cancels it.",
-             .check = "operation",
+             .check = cause_id::operation,
              .detail =
                  "Until it ends, the servers may be stopped and automatic failover is disabled."});
     } else if (report.pause) {
         report.warnings.push_back(
             {.text = "the cluster is paused: automatic failover and fencing are disabled",
-             .check = "pause",
+             .check = cause_id::pause,
              .action = api::propose("cluster resume", "When the maintenance is done")});
     }
     if (c.view.failovers_rest <= duration::zero()) return;
@@ -465,7 +469,7 @@ void warn_of_failover_suspended(const cluster_picture& c, api::cluster_report& r
              "no automatic failover for the next {}: failover_limit ({} within {}) was reached",
              describe_duration(std::chrono::ceil<std::chrono::seconds>(c.view.failovers_rest)),
              limit.count, describe_duration(limit.window)),
-         .check = "failover",
+         .check = cause_id::failover,
          .action = api::propose("cluster resume --acknowledge", "To allow failovers again now")});
 }
 
@@ -496,6 +500,8 @@ const char* describe_planned(planned_cause cause) {
 // replay delay.
 void excuse_member(const cluster_picture& c, const member& m, api::member_report& line,
                    warning_list& warnings) {
+    // The end of the planned work would not bring it back into service.
+    if (c.board.last(m.id).needs_repair()) return;
     const auto cause = c.board.planned(c.state, m.id, c.now);
     const bool switches =
         cause == planned_cause::switchover || (cause && c.state.switchover && line.reachable);
@@ -505,13 +511,14 @@ void excuse_member(const cluster_picture& c, const member& m, api::member_report
     line.planned = cause ? describe_planned(*cause) : "it waits for its replay delay";
     const bool missed = !switches && is_missed(c, m);
     for (diagnostic& w : warnings) {
-        const bool own = w.node == m.name;
-        const bool absent = own && (w.check == "streaming" || w.check == "lease" ||
-                                    (w.check == "daemon" && w.peer.empty()));
-        const bool waits = own && delayed && w.check == "replay" && w.peer.empty();
-        const bool below =
-            !switches && w.peer == m.name && (w.check == "streaming" || w.check == "connections");
-        const bool leaderless = switches && m.id == c.state.leader && w.check == "primary";
+        using enum api::excuse;
+        const api::cause_traits& traits = w.check.traits();
+        const bool own = w.node == m.name && !is_daemon_report(w);
+        const bool absent = own && traits.is_excused_by(own_absence);
+        const bool waits = own && delayed && w.peer.empty() && traits.is_excused_by(replay_delay);
+        const bool below = !switches && w.peer == m.name && traits.is_excused_by(upstream_absence);
+        const bool leaderless =
+            switches && m.id == c.state.leader && traits.is_excused_by(switchover);
         if (!w.is_problem() || !(waits || (cause && (absent || below || leaderless)))) continue;
         w.severity = missed ? severity_level::problem : severity_level::notice;
         w.intended = true;
@@ -599,8 +606,8 @@ api::cluster_report describe_cluster(const status_board& board, const cluster_st
         report.notes.emplace_back(report.leader && !state.paused
                                       ? "losing one more voter would stop the primary"
                                       : "losing one more voter would leave no majority");
-        report.warnings.push_back(
-            api::diagnose(severity_level::warning, std::nullopt, "voters", report.notes.back()));
+        report.warnings.push_back(api::diagnose(severity_level::warning, std::nullopt,
+                                                cause_id::voters, report.notes.back()));
     }
     for (std::size_t i = 0; i < state.members.size(); ++i)
         excuse_member(c, state.members[i], report.nodes[i], report.warnings);
@@ -609,7 +616,7 @@ api::cluster_report describe_cluster(const status_board& board, const cluster_st
 
     // A lost host comes first: the warnings that remain beside it often result from it.
     std::stable_partition(report.warnings.begin(), report.warnings.end(),
-                          [](const auto& w) { return w.check == "daemon"; });
+                          [](const auto& w) { return w.check == cause_id::daemon; });
 
     const node_status* primary = board.find(view.leader);
     // The leader's own report counts: a node that has just started knows of no lease.

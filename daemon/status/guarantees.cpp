@@ -66,7 +66,7 @@ std::string describe_way_to_standby(const cluster_state& state) {
         excluded->name);
 }
 
-const activity streamed_restore{"archive", "keep streamed WAL restorable", "", true};
+const activity streamed_restore{cause_id::archive, "keep streamed WAL restorable", "", true};
 
 // pg_receivewal fetches only the history files of timelines that it streams, and recovery stops at
 // the first number without one. It is the only physical client that never reports replay.
@@ -106,7 +106,8 @@ std::optional<diagnostic> judge_synchronous(const cluster_snapshot& now, const n
         return std::nullopt;
     const auto severity = judge_shortfall(now, primary, confirming);
     if (!severity && !own_list) return std::nullopt;
-    diagnostic found{.check = "synchronous", .severity = severity.value_or(severity_level::notice)};
+    diagnostic found{.check = cause_id::synchronous,
+                     .severity = severity.value_or(severity_level::notice)};
     if (own_list) {
         found.text =
             "the server's own synchronous_standby_names is still in force; no standby counts as a "
@@ -145,7 +146,7 @@ void check_history(health_monitor& health, const cluster_state& state, node_id s
             {*why,
              "Stop that server and put the right data directory back. To keep this one, as after "
              "pg_upgrade, see \"Start over from one node\" in docs/recover.md.",
-             "data"});
+             cause_id::data});
     health.set("identifier", std::move(found));
 }
 
@@ -170,7 +171,7 @@ std::vector<diagnostic> judge_configuration(const nlohmann::json& facts,
     const auto file_errors =
         api::decode<api::config_file_errors>(facts).value_or(api::config_file_errors());
     for (const diagnostic& wrong : check_config_files(file_errors))
-        found.push_back({wrong.text, wrong.hint, "files"});
+        found.push_back({wrong.text, wrong.hint, cause_id::files});
     const auto errors = postgres::read_config_errors(member_of(facts, "errors"));
     const auto blocks = [](const postgres::config_error& e) { return e.blocks_reload; };
     if (!found.empty() && std::any_of(errors.begin(), errors.end(), blocks))
@@ -185,13 +186,14 @@ std::vector<diagnostic> judge_configuration(const nlohmann::json& facts,
              fmt::format("Fix or delete the lines that begin with \"{}\", and review "
                          "any that repld has added at the top of the file.",
                          postgres::disabled_mark),
-             "files"});
+             cause_id::files});
     const std::string place = text_in(facts, "local_commits");
     if (state.settings.synchronous > 0 && state.has_standby() && !place.empty())
         found.push_back({fmt::format("synchronous_commit is off or local ({}), so commits on this "
                                      "server do not wait for a synchronous standby",
                                      place),
-                         "Set synchronous_commit = on and reload PostgreSQL.", "durability"});
+                         "Set synchronous_commit = on and reload PostgreSQL.",
+                         cause_id::durability});
     return found;
 }
 
@@ -209,7 +211,7 @@ std::vector<diagnostic> judge_subscriptions(const nlohmann::json& subscriptions)
              fmt::format(
                  "In database \"{}\" run: ALTER SUBSCRIPTION {} SET (synchronous_commit = on)",
                  database, name),
-             "durability"});
+             cause_id::durability});
     }
     return found;
 }
@@ -218,7 +220,7 @@ std::vector<diagnostic> judge_subscriptions(const nlohmann::json& subscriptions)
 std::vector<diagnostic> judge_replay(const nlohmann::json& session, const replay_stall& stall) {
     constexpr duration patience = std::chrono::minutes(1);
     diagnostic found{
-        .check = "replay",
+        .check = cause_id::replay,
         .severity = stall.may_be_elected ? severity_level::critical : severity_level::problem};
     if (!session.is_object()) {
         if (stall.lasted < patience) return {};
@@ -254,7 +256,7 @@ std::vector<diagnostic> judge_disks(const std::vector<server_disk>& disks,
                          fmt::format("Free up space or enlarge the file system on that node; see "
                                      "\"df -h {}\". Never delete files in pg_wal.",
                                      disk.directory.string()),
-                         "disk"});
+                         cause_id::disk});
         if (!disk.has_wal || unarchived <= 2) continue;
         found.back().text += ", with WAL that archive_command has not archived";
         found.back().hint += " Fix archive_command, or it will fill up again.";

@@ -115,7 +115,8 @@ metrics_facts::synchronous_counts count_synchronous(const cluster_state& s,
                                                     const server_observation& seen,
                                                     const node_status& own) {
     metrics_facts::synchronous_counts counts{s.settings.synchronous, 0, 0};
-    counts.degraded = std::ranges::count(own.troubles, "synchronous", &diagnostic::check) > 0;
+    counts.degraded = std::ranges::count(own.troubles, reported_cause(cause_id::synchronous),
+                                         &diagnostic::check) > 0;
     if (!s.sync) return counts;
     counts.required = confirming_standbys(s, seen);
     for (const standby_seen& standby : seen.standbys)

@@ -12,7 +12,7 @@ namespace {
 
 // Load balancers notice a second without an answer, as when repld takes over from Patroni.
 constexpr duration listen_retry = std::chrono::milliseconds(200);
-const activity http_listening{"http", "listen on http.listen",
+const activity http_listening{cause_id::http, "listen on http.listen",
                               "Health checks and metrics are unavailable. Free the address, or "
                               "change http.listen in repld.yaml and reload repld.",
                               true};

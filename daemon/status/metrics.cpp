@@ -123,8 +123,9 @@ void add_health(exposition& to, const metrics_facts& f) {
     // Warnings about the whole cluster have metrics of their own, and texts that count seconds.
     for (const diagnostic& warning : f.shown->warnings)
         if (warning.node && warning.is_problem())
-            problems.insert(
-                {{"member", *warning.node}, {"check", warning.check}, {"cause", warning.text}});
+            problems.insert({{"member", *warning.node},
+                             {"check", warning.check.name()},
+                             {"cause", warning.text}});
     to.gauge("repld_healthy", "1 while cluster show finds no problem.",
              f.shown->has_problems() ? 0 : 1);
     if (problems.empty()) return;

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <cctype>
-#include <string_view>
 
 namespace repld {
 
@@ -17,7 +16,7 @@ enum class cause_scope {
     same_connection,  // same node and same peer
     same_hint,        // one action fixes both
     same_node_and_hint,
-    cluster
+    anywhere
 };
 
 enum class effect_is {
@@ -27,9 +26,9 @@ enum class effect_is {
 };
 
 struct causation {
-    std::vector<std::string_view> causes;  // names of checks; empty: any
+    api::root_cause root;          // its effects name it in the table of causes
+    std::vector<cause_id> causes;  // empty: any
     cause_scope scope;
-    std::vector<std::string_view> effects;
     effect_is treatment = effect_is::dropped;
     bool intended = false;  // only for causes that are, which also explain graver findings
 };
@@ -37,55 +36,43 @@ struct causation {
 // Applied from top to bottom, and a finding that has been removed explains nothing. So a row must
 // come before the rows that remove its causes.
 const std::vector<causation>& causations() {
+    using root = api::root_cause;
+    using enum cause_id;
     using enum cause_scope;
     using enum effect_is;
     static const std::vector<causation> table{
-        {{"drain", "daemon", "streaming", "lease"},
-         peer,
-         {"slots", "connections", "replication connections"},
-         dropped,
-         true},
-        {{"daemon"}, peer, {"links", "peer ports"}, dropped, true},
-        {{"replay"}, peer, {"slots"}, dropped, true},
-        {{"drain"}, same_node, {"server", "streaming"}, mentioned, true},
-        {{"streaming", "lease"}, same_node, {"server"}, dropped, true},
-        {{"daemon", "server", "streaming"}, peer, {"slots"}},
-        {{"daemon"}, peer, {"links", "peer ports"}},
-        {{"daemon", "server", "lease"},
-         peer,
-         {"connections", "replication connections", "upstream", "streaming"}},
-        {{"streaming"}, peer, {"upstream"}},
-        {{"daemon"}, same_node, {"lease"}},
-        {{"lease", "commits"}, same_node, {"metadata"}},
-        {{"operation"},
-         cluster,
-         {"lease", "server", "streaming", "upstream", "connections", "replication connections",
-          "metadata", "redundancy", "synchronous", "PostgreSQL versions"}},
-        {{"primary"}, cluster, {"upstream", "lease"}},
-
-        {{"links"}, same_connection, {"peer ports"}},
-        {{"connections", "replication connections"}, same_connection, {"upstream", "streaming"}},
-        {{"connections", "replication connections"},
-         same_hint,
-         {"connections", "replication connections"}},
-
-        {{"start", "rejoin", "follow", "disk"}, same_node, {"server", "streaming"}},
-        {{"replay"}, same_node, {"streaming"}},
-        {{"recovery target"}, same_node, {"replay"}},
-        {{"server"}, same_node, {"streaming"}, mentioned},
-        {{"disk"}, same_node, {"start", "rejoin", "metadata"}, named},
-        {{"disk"}, same_node, {"disk of the data directory", "disk of pg_wal"}},
-        {{"archive"}, same_node, {"archiving"}},
-        {{"operation"}, cluster, {"comparison", "differences"}},
-        {{}, same_node, {"comparison"}},
-
-        {{"synchronous"}, cluster, {"redundancy", "commits"}},
-        {{"replay"}, cluster, {"commits"}},
-        {{}, peer, {"redundancy"}, mentioned},
+        {root::intended_peer_absence, {drain, daemon, streaming, lease}, peer, dropped, true},
+        {root::intended_peer_host_down, {daemon}, peer, dropped, true},
+        {root::intended_peer_replay, {replay}, peer, dropped, true},
+        {root::drained, {drain}, same_node, mentioned, true},
+        {root::intended_absence, {streaming, lease}, same_node, dropped, true},
+        {root::peer_not_serving, {daemon, server, streaming}, peer},
+        {root::peer_host_down, {daemon}, peer},
+        {root::peer_unavailable, {daemon, server, lease}, peer},
+        {root::peer_not_streaming, {streaming}, peer},
+        {root::host_down, {daemon}, same_node},
+        {root::cannot_write, {lease, commits}, same_node},
+        {root::running_operation, {operation}, anywhere},
+        {root::no_primary, {primary}, anywhere},
+        {root::link_down, {links}, same_connection},
+        {root::login_fails, {connections, replication_connections}, same_connection},
+        {root::same_login_fix, {connections, replication_connections}, same_hint},
+        {root::server_task_fails, {start, rejoin, follow, disk}, same_node},
+        {root::replay_stalls, {replay}, same_node},
+        {root::recovery_target, {recovery_target}, same_node},
+        {root::server_down, {server}, same_node, mentioned},
+        {root::full_disk_stops_work, {disk}, same_node, named},
+        {root::full_disk, {disk}, same_node},
+        {root::archive_fails, {archive}, same_node},
+        {root::operation_prevents_comparison, {operation}, anywhere},
+        {root::any_on_node, {}, same_node},
+        {root::no_synchronous_standby, {synchronous}, anywhere},
+        {root::replay_stalls_anywhere, {replay}, anywhere},
+        {root::any_on_peer, {}, peer, mentioned},
         // As a problem, "voters" is the lost majority. As a warning, it is one loss away.
-        {{"voters"}, cluster, {"daemon", "primary", "lease", "redundancy", "commits"}},
-        {{"daemon"}, cluster, {"voters"}, mentioned},
-        {{"configuration"}, same_node_and_hint, {"server"}},
+        {root::no_majority, {voters}, anywhere},
+        {root::voter_down, {daemon}, anywhere, mentioned},
+        {root::local_login, {configuration}, same_node_and_hint},
     };
     return table;
 }
@@ -95,20 +82,11 @@ int gravity_of(const diagnostic& found) {
     return static_cast<int>(std::min(found.severity, severity_level::unknown));
 }
 
-bool lists_check(const std::vector<std::string_view>& checks, std::string_view check) {
-    return std::find(checks.begin(), checks.end(), check) != checks.end();
-}
-
-// "daemon" without a peer is a host that does not respond. With one, it is what a running daemon
-// reports about itself, such as a changed address, and has neither causes nor effects here.
-bool is_daemon_report(const diagnostic& f) {
-    return f.check == "daemon" && !f.peer.empty();
-}
-
 bool explains(const causation& rule, const diagnostic& cause, const diagnostic& effect) {
     if (&cause == &effect || is_daemon_report(cause) || is_daemon_report(effect)) return false;
     if (rule.intended ? !cause.intended : gravity_of(cause) < gravity_of(effect)) return false;
-    if (!rule.causes.empty() && !lists_check(rule.causes, cause.check)) return false;
+    if (!rule.causes.empty() && std::ranges::count(rule.causes, cause.check.id()) == 0)
+        return false;
     switch (rule.scope) {
         case cause_scope::same_node: return cause.node == effect.node;
         case cause_scope::peer: return cause.node == effect.peer;
@@ -117,7 +95,7 @@ bool explains(const causation& rule, const diagnostic& cause, const diagnostic& 
         case cause_scope::same_hint: return cause.hint == effect.hint;
         case cause_scope::same_node_and_hint:
             return cause.node == effect.node && !cause.hint.empty() && cause.hint == effect.hint;
-        case cause_scope::cluster: return true;
+        case cause_scope::anywhere: return true;
     }
     return false;
 }
@@ -138,12 +116,16 @@ std::string without_errors(const std::string& text) {
 
 }  // namespace
 
+bool is_daemon_report(const diagnostic& f) {
+    return f.check == cause_id::daemon && !f.peer.empty();
+}
+
 void keep_root_causes(std::vector<diagnostic>& all) {
     for (const causation& rule : causations()) {
         // Backwards, so that the first of two findings that explain each other stays.
         for (std::size_t i = all.size(); i-- > 0;) {
             const diagnostic& effect = all[i];
-            if (gravity_of(effect) == 0 || !lists_check(rule.effects, effect.check)) continue;
+            if (gravity_of(effect) == 0 || !effect.check.traits().follows_from(rule.root)) continue;
             const auto cause = std::find_if(all.begin(), all.end(), [&](const diagnostic& each) {
                 return explains(rule, each, effect);
             });

@@ -70,7 +70,7 @@ std::vector<diagnostic> judge_observation(const postgres::observation& seen,
     if (state == nullptr || (state->paused && cluster.leads())) return {};
     if (seen.has_recovery_target)
         return {{.text = "this standby has a recovery target, so its replay stops there",
-                 .check = "recovery target",
+                 .check = cause_id::recovery_target,
                  .action = api::propose("node service --action restart", "To remove it")}};
     return {};
 }
@@ -162,7 +162,7 @@ task<void> server_inquiry::check_health() {
     co_await check_subscriptions();
     std::vector<diagnostic> programs;
     if (const auto wrong = co_await check_server_control(*server_))
-        programs.push_back({wrong->text, wrong->hint, "programs"});
+        programs.push_back({wrong->text, wrong->hint, cause_id::programs});
     events_.health.set("programs", std::move(programs));
 }
 
@@ -173,7 +173,7 @@ task<void> server_inquiry::check_disks() {
     if (!disks) co_return;
     // Only now, because the name of the log file is read from the data directory.
     static const activity log_access{
-        "server log", "access PostgreSQL's log",
+        cause_id::server_log, "access PostgreSQL's log",
         "Repair the file system of the log directory on that node. Until then, every server "
         "process that logs a message may block."};
     postgres::local_server& server = server_->instance();

@@ -173,7 +173,8 @@ void status_exchange::add_replay_hold(const postgres::observation& o, node_statu
                          (o.awaits_apply_delay ||
                           (delay_seen_at_ && platform::boot_now() - *delay_seen_at_ < moment));
     s.replay_held = !o.replay_paused &&
-                    (delayed || std::ranges::count(s.notices, "replay", &diagnostic::check) > 0);
+                    (delayed || std::ranges::count(s.notices, reported_cause(cause_id::replay),
+                                                   &diagnostic::check) > 0);
 }
 
 void status_exchange::add_server_status(const node_view& v, node_status& s) const {
@@ -259,8 +260,8 @@ void status_exchange::add_repair(const node_view& v, node_status& s) const {
         if (v.step.hold != step_hold::none) s.reason = "it is being re-cloned";
     }
     for (diagnostic& t : s.troubles) {
-        const bool concerns_step = t.check == "start" || t.check == "rejoin" || t.check == "data" ||
-                                   t.cause == error_kind::data_damaged;
+        const bool concerns_step = t.check == cause_id::start || t.check == cause_id::rejoin ||
+                                   t.check == cause_id::data || t.cause == error_kind::data_damaged;
         if (!concerns_step || advice.empty()) continue;
         t.hint += (t.hint.empty() ? "" : " ") + advice;
         t.action = s.repair;
@@ -291,7 +292,7 @@ void status_exchange::add_verdicts(const node_view& v, node_status& s) const {
         using enum api::obstacle_cause;
         const bool may_pass = each.cause == no_majority || each.cause == too_few_standbys ||
                               each.cause == unconfirmed;
-        if (!each.partial && each.check != "lease" && each.cause != wraparound &&
+        if (!each.partial && each.check != cause_id::lease && each.cause != wraparound &&
             (persists || !may_pass || state.settings.strict))
             s.troubles.push_back(
                 {.text = each.text, .hint = each.hint, .check = each.check, .action = each.action});

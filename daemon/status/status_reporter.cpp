@@ -94,7 +94,7 @@ api::reply<api::cluster_report> status_reporter::show_all() const {
     if (const auto& other = cluster_.durable().other_era;
         other && includes(other->era, cluster_.durable().era()))
         std::erase_if(report.warnings, [](const diagnostic& w) {
-            return w.check == "daemon" || w.check == "voters";
+            return w.check == cause_id::daemon || w.check == cause_id::voters;
         });
     if (!cluster_.is_member() || cluster_.view().removed)
         report.warnings = {

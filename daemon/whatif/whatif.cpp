@@ -42,7 +42,7 @@ forecast_input collect_input(const cluster_service& cluster, const peer_service&
             ready.ineligible = defect->text;
         // R14: a standby has to write postgresql.auto.conf before its position counts.
         for (const diagnostic& t : status->troubles) {
-            if (t.check != "disk" || status->leads) continue;
+            if (t.check != cause_id::disk || status->leads) continue;
             ready.unsure = true;
             std::string& reason = ready.abstains ? ready.ineligible : ready.cannot_vote;
             if (reason.empty()) reason = t.text;
@@ -195,7 +195,7 @@ readiness own_readiness(const cluster_service& cluster, const peer_service& peer
 std::string unsafe_commits_of(const node_status* status) {
     if (status == nullptr) return {};
     for (const diagnostic& problem : status->troubles)
-        if (problem.check == "durability") return problem.text;
+        if (problem.check == cause_id::durability) return problem.text;
     if (status->weak_commits.empty()) return {};
     return fmt::format("synchronous_commit is below \"on\" for {}", status->weak_commits);
 }

@@ -308,32 +308,36 @@ bool leaves_a_replica(const forecast_input& input, const node_set& lost, node_id
 // Whether `found` is a reason why the loss in `row` is not survived safely.
 bool is_cause_of(const cluster_state& state, const diagnostic& found, const api::whatif_row& row) {
     if (found.severity < severity_level::problem) return false;
-    const auto is_any = [&](std::initializer_list<std::string_view> checks) {
-        return std::find(checks.begin(), checks.end(), found.check) != checks.end();
+    const auto is_any = [&](std::initializer_list<cause_id> checks) {
+        return std::find(checks.begin(), checks.end(), found.check.id()) != checks.end();
     };
     const member* node = state.find(found.node.value_or(""));
     const bool standby_fails =
         node != nullptr && node->role == node_role::data && node->id != state.leader &&
         std::find(row.lost.begin(), row.lost.end(), node->name) == row.lost.end() &&
-        is_any({"server", "streaming", "upstream", "connections", "replication connections",
-                "start", "rejoin", "follow", "lease", "disk", "replay", "guard",
-                "state directory"});
+        is_any({cause_id::server, cause_id::streaming, cause_id::upstream, cause_id::connections,
+                cause_id::replication_connections, cause_id::start, cause_id::rejoin,
+                cause_id::follow, cause_id::lease, cause_id::disk, cause_id::replay,
+                cause_id::guard, cause_id::state_directory});
     switch (row.obstacle) {
-        case loss_obstacle::none: return is_any({"durability", "synchronous"});
-        case loss_obstacle::paused: return is_any({"pause", "operation"});
-        case loss_obstacle::no_primary: return is_any({"primary", "lease", "voters", "operation"});
-        case loss_obstacle::no_majority: return is_any({"voters", "state directory"});
-        case loss_obstacle::slow_link: return is_any({"latency"});
+        case loss_obstacle::none: return is_any({cause_id::durability, cause_id::synchronous});
+        case loss_obstacle::paused: return is_any({cause_id::pause, cause_id::operation});
+        case loss_obstacle::no_primary:
+            return is_any(
+                {cause_id::primary, cause_id::lease, cause_id::voters, cause_id::operation});
+        case loss_obstacle::no_majority:
+            return is_any({cause_id::voters, cause_id::state_directory});
+        case loss_obstacle::slow_link: return is_any({cause_id::latency});
         case loss_obstacle::stale_state:
-        case loss_obstacle::missing_link: return is_any({"links", "peer ports"});
+        case loss_obstacle::missing_link: return is_any({cause_id::links, cause_id::peer_ports});
         case loss_obstacle::no_candidate:
             if (state.settings.failover == failover_mode::manual) return false;
-            return is_any({"failover"}) || (standby_fails && node->electable());
+            return is_any({cause_id::failover}) || (standby_fails && node->electable());
         case loss_obstacle::no_standby:
         case loss_obstacle::catch_up: return standby_fails && node->electable();
         case loss_obstacle::synchronous_set:
         case loss_obstacle::too_few_standbys:
-            return is_any({"synchronous"}) || (standby_fails && node->may_be_synchronous());
+            return is_any({cause_id::synchronous}) || (standby_fails && node->may_be_synchronous());
     }
     return false;
 }
@@ -346,7 +350,7 @@ diagnostic whatif_warning(const api::whatif_row& row) {
                                             is_location ? "--lose-location" : "--lose", row.name);
     std::vector<std::string> hints = row.remedies;
     hints.push_back(fmt::format("Run \"{}\" for details.", command));
-    return api::diagnose(severity_level::warning, std::nullopt, "whatif",
+    return api::diagnose(std::nullopt, cause_id::whatif,
                          fmt::format("if {} \"{}\" is lost: {}", is_location ? "location" : "host",
                                      row.name, outcome),
                          fmt::format("{}", fmt::join(hints, " ")));
@@ -473,7 +477,8 @@ void add_whatif_findings(const cluster_state& state, const std::vector<api::what
                          std::vector<diagnostic>& findings) {
     const bool host_is_down =
         std::any_of(findings.begin(), findings.end(), [](const diagnostic& f) {
-            return f.check == "daemon" && f.peer.empty() && f.severity != severity_level::ok;
+            return f.check == cause_id::daemon && f.peer.empty() &&
+                   f.severity != severity_level::ok;
         });
     if (rows.empty() || host_is_down) return;
     const auto is_safe = [&](const api::whatif_row& row) {
@@ -494,7 +499,7 @@ void add_whatif_findings(const cluster_state& state, const std::vector<api::what
     if (unsafe_host != locations && state.voters.size() >= 3)
         findings.push_back(whatif_warning(*unsafe_host));
     if (hosts_are_safe)
-        findings.push_back(api::diagnose(severity_level::ok, std::nullopt, "whatif",
+        findings.push_back(api::diagnose(severity_level::ok, std::nullopt, cause_id::whatif,
                                          "the cluster survives the loss of any one host"));
     // Nothing survives the loss of the only location.
     if (rows.end() - locations < 2) return;

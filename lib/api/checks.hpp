@@ -13,7 +13,7 @@ struct finding {
         blocked,  // refused, unless --force is given
         refused   // refused in any case
     };
-    std::string check;
+    reported_cause check;
     verdict is = verdict::good;
     std::string text;
     std::string hint{};

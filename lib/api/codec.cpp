@@ -1,5 +1,6 @@
 #include "api/codec.hpp"
 
+#include "api/cause.hpp"
 #include "protocol/state_codec.hpp"
 
 namespace repld::api {
@@ -21,6 +22,14 @@ void field_reader::read(const json& from, void* into, read_function* how) const 
     } catch (const std::exception&) {
         if (mode_ == strictness::strict) throw;
     }
+}
+
+json wire<reported_cause>::write(const reported_cause& value) {
+    return value.name();
+}
+
+reported_cause wire<reported_cause>::read(const json& from, strictness) {
+    return reported_cause::named(from.get<std::string>());
 }
 
 json wire<lsn>::write(lsn value) {

@@ -240,6 +240,14 @@ struct wire<wal_position> {
     static wal_position read(const json& from, strictness);
 };
 
+// By its name, also if this release does not know it.
+class reported_cause;
+template <>
+struct wire<reported_cause> {
+    static json write(const reported_cause& value);
+    static reported_cause read(const json& from, strictness);
+};
+
 // As in the cluster state (lib/protocol).
 template <>
 struct wire<member> {

@@ -29,13 +29,19 @@ action propose(std::string_view words, std::string purpose, std::string node) {
     return {.run = invocation::of(words, std::move(node)), .purpose = std::move(purpose)};
 }
 
-diagnostic diagnose(severity_level severity, std::optional<std::string> node, std::string check,
+diagnostic diagnose(severity_level severity, std::optional<std::string> node, cause_id check,
                     std::string text, std::string hint) {
     return {.text = std::move(text),
             .hint = std::move(hint),
-            .check = std::move(check),
+            .check = check,
             .severity = severity,
             .node = std::move(node)};
+}
+
+diagnostic diagnose(std::optional<std::string> node, cause_id check, std::string text,
+                    std::string hint) {
+    return diagnose(traits_of(check).severity, std::move(node), check, std::move(text),
+                    std::move(hint));
 }
 
 }  // namespace repld::api

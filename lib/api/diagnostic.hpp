@@ -8,22 +8,11 @@
 #include <string_view>
 #include <vector>
 
+#include "api/cause.hpp"
 #include "api/fields.hpp"
 #include "core/error.hpp"
 
 namespace repld::api {
-
-enum class severity_level {
-    ok,
-    notice,   // the operator intends it
-    warning,  // it works, but the operator should know
-    unknown,  // it could not be checked; from here on, the exit code is 25
-    problem,
-    critical  // writes, data or the next failover are at risk
-};
-constexpr auto wire_names(severity_level) {
-    return std::array{"ok", "notice", "warning", "unknown", "problem", "critical"};
-}
 
 // A replctl command line.
 struct invocation {
@@ -64,8 +53,8 @@ struct action {
 
 struct diagnostic {
     std::string text{};
-    std::string hint{};   // whole sentences; empty: no remedy is known
-    std::string check{};  // the cause, by its name in `doctor`; from a host, empty: "configuration"
+    std::string hint{};                    // whole sentences; empty: no remedy is known
+    reported_cause check{};                // from a host, none stands for "configuration"
     error_kind cause = error_kind::other;  // of the error behind it; not sent
     severity_level severity = severity_level::critical;
     std::optional<api::action> action{};
@@ -90,11 +79,13 @@ struct diagnostic {
 
 // The shorthand for a finding that names its node.
 [[nodiscard]] diagnostic diagnose(severity_level severity, std::optional<std::string> node,
-                                  std::string check, std::string text, std::string hint = {});
+                                  cause_id check, std::string text, std::string hint = {});
+// With the severity that the table of causes gives it.
+[[nodiscard]] diagnostic diagnose(std::optional<std::string> node, cause_id check, std::string text,
+                                  std::string hint = {});
 
 }  // namespace repld::api
 
 namespace repld {
 using api::diagnostic;
-using api::severity_level;
 }  // namespace repld

@@ -319,7 +319,7 @@ constexpr auto wire_names(check_level) {
 }
 
 struct node_check {
-    std::string check;  // also an option of `node check`: "replication-lag"
+    reported_cause check;  // its name is also an option of `node check`: "replication-lag"
     check_level is = check_level::unknown;
     std::string text{};
     std::string perfdata{};  // "lag=0s;300;600"

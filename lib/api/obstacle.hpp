@@ -55,8 +55,8 @@ constexpr auto wire_names(obstacle_cause) {
 
 struct obstacle {
     obstacle_cause cause = obstacle_cause::other;
-    std::string text{};   // a clause about the node, without figures that keep changing
-    std::string check{};  // under which it is reported; empty: it is no fault
+    std::string text{};      // a clause about the node, without figures that keep changing
+    reported_cause check{};  // under which it is reported; none: it is no fault
     std::string hint{};
     // Some clients can still commit; or, only an automatic takeover is prevented.
     bool partial = false;

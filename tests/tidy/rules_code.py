@@ -101,6 +101,19 @@ def wording_decides_nothing(tree):
                 yield Finding(path, line, "wording", "compare an error_kind or another typed cause, not a message")
 
 
+CAUSE_NAME = r"(?:check\.name\(\)|(?:traits\(\)|traits_of\([^()]*\))\.name)"
+CAUSE_AS_STRING = re.compile(
+    rf'{CAUSE_NAME}\s*(?:[!=]=|\.(?:r?find|starts_with|ends_with)\()|[!=]=\s*[\w.>:-]*{CAUSE_NAME}'
+    r'|(?:\.|->)check\s*[!=]=\s*"|reported_cause::named\(\s*"|"check"[\])]\s*[!=]=')
+
+
+def causes_are_not_strings(tree):
+    for path in tree.having(CPP, PROGRAMS):
+        text = tree.text(path)
+        for match in CAUSE_AS_STRING.finditer(text):
+            yield Finding(path, text.count("\n", 0, match.start()) + 1, "cause-string", "compare a cause_id, not its name")
+
+
 def repairs_have_one_adviser(tree):
     for path in tree.having(CPP, PROGRAMS):
         joined = re.sub(r'\)?"\s*\n\s*R?"\(?', "", tree.text(path))
@@ -264,4 +277,4 @@ def long_functions(tree):
 RULES = [core_is_pure, node_has_one_door, server_has_one_owner, includes_go_one_way, daemon_has_layers,
          programs_are_apart, asio_has_one_door, forbidden_calls, awaits_stand_apart, headers_have_pragma_once,
          lines_fit, files_are_short, functions_are_short, wording_decides_nothing, repairs_have_one_adviser,
-         failover_has_its_own_session]
+         failover_has_its_own_session, causes_are_not_strings]

@@ -38,6 +38,11 @@ class Code(RuleTest):
         self.write("daemon/a.cpp", 'why.hint == clone_hint;\ne.message.find("x");\n// outside text\ne.message == "x";\n\na.text != b.text;\n')
         self.assertEqual(self.found(rules_code.wording_decides_nothing), ["daemon/a.cpp:1", "daemon/a.cpp:2"])
 
+    def test_causes_are_not_compared_by_name(self):
+        self.write("daemon/a.cpp", 'w.check.name() == "disk";\nw.check == cause_id::disk;\nprint(w.check.name());\n'
+                                   'w.check == reported_cause::named("disk");\nname != w.check.name();\n')
+        self.assertEqual(self.found(rules_code.causes_are_not_strings), [f"daemon/a.cpp:{line}" for line in (1, 4, 5)])
+
     def test_a_clone_is_advised_in_one_place(self):
         for path in ("daemon/a.cpp", "lib/core/next_step.cpp"):
             self.write(path, 'f("run replctl standby "\n  "clone");\n')

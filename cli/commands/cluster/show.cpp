@@ -145,7 +145,7 @@ void show_table(const session& s, const api::cluster_report& report) {
     // The warnings give the reason of a node that is not streaming, or the cause behind it.
     const bool explained =
         std::any_of(report.warnings.begin(), report.warnings.end(),
-                    [](const auto& warning) { return warning.check != "repld versions"; });
+                    [](const auto& warning) { return warning.check != cause_id::repld_versions; });
     for (const member_report& node : report.nodes)
         if (!node.reason.empty() && (node.streaming == true || !explained))
             s.out.print(fmt::format("{}: {}\n", node.name, node.reason));

@@ -18,10 +18,13 @@ struct check_options {
     bool nagios = false;
 };
 
-// Names of the checks; as options they choose one.
-constexpr const char* check_names[] = {
-    "role",          "replication-lag",       "archive-ready", "upstream", "downstream", "slots",
-    "missing-slots", "data-directory-config", "daemon",        "quorum",   "health"};
+// Each has an option of its name that selects it.
+constexpr cause_id node_checks[] = {cause_id::role,          cause_id::replication_lag,
+                                    cause_id::archive_ready, cause_id::upstream,
+                                    cause_id::downstream,    cause_id::slots,
+                                    cause_id::missing_slots, cause_id::data_directory_config,
+                                    cause_id::daemon,        cause_id::quorum,
+                                    cause_id::health};
 
 // REPLD_REPLICATION_LAG
 std::string plugin_name(std::string check) {
@@ -40,7 +43,7 @@ bool is_worse(const api::node_check& a, const api::node_check& b) {
 void print_for_nagios(const session& s, std::vector<api::node_check> checks) {
     std::stable_sort(checks.begin(), checks.end(), is_worse);
     for (const api::node_check& c : checks)
-        s.out.print(fmt::format("{} {}: {}{}{}\n", plugin_name(printable(c.check)),
+        s.out.print(fmt::format("{} {}: {}{}{}\n", plugin_name(printable(c.check.name())),
                                 api::name_of(c.is), printable(c.text),
                                 c.perfdata.empty() ? "" : " | ", printable(c.perfdata)));
 }
@@ -53,7 +56,8 @@ void print_checks(const session& s, const std::vector<api::node_check>& checks) 
         const tint shade = c.is == api::check_level::ok        ? tint::good
                            : c.is == api::check_level::warning ? tint::doubtful
                                                                : tint::bad;
-        std::vector<cell> row{printable(c.check), {api::name_of(c.is), shade}, printable(c.text)};
+        std::vector<cell> row{
+            printable(c.check.name()), {api::name_of(c.is), shade}, printable(c.text)};
         if (csv) row.emplace_back(printable(c.perfdata));
         rows.add(std::move(row));
     }
@@ -68,7 +72,7 @@ exit_code run_check(session& s, const check_options& options) {
     std::vector<api::node_check> checks;
     json as_received = json::array();
     for (std::size_t i = 0; i < answer->checks.size(); ++i) {
-        const auto option = options.only.find(answer->checks[i].check);
+        const auto option = options.only.find(answer->checks[i].check.name());
         if (filtered && (option == options.only.end() || !option->second)) continue;
         checks.push_back(answer->checks[i]);
         as_received.push_back(result["checks"][i]);
@@ -149,10 +153,11 @@ void add_node_check(CLI::App* group, command& chosen) {
                               "Run health checks on this node, optionally as a Nagios plugin.",
                               "replctl node check --replication-lag --nagios");
     auto options = std::make_shared<check_options>();
-    for (const char* name : check_names)
-        check->add_flag(
-            std::string("--") + name + (name == std::string("daemon") ? ",--repmgrd" : ""),
-            options->only[name], "run only this check");
+    for (const cause_id id : node_checks) {
+        const std::string name(api::traits_of(id).name);
+        check->add_flag("--" + name + (id == cause_id::daemon ? ",--repmgrd" : ""),
+                        options->only[name], "run only this check");
+    }
     check->add_flag("--nagios", options->nagios,
                     "one line per check; exit code 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN");
     check->callback(

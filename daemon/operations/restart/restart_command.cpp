@@ -105,7 +105,8 @@ task<std::string> choose_successor(const switchover_context& ctx, restart_plan& 
         const auto reply = co_await switch_over_for_restart(ctx, request);
         if (reply && !reply->refused) {
             std::vector<api::finding> found = reply->checks;
-            std::erase_if(found, [](const api::finding& f) { return f.check != "configuration"; });
+            std::erase_if(found,
+                          [](const api::finding& f) { return f.check != cause_id::configuration; });
             if (plan.work.successor != 0 && !found.empty()) continue;
             plan.work.successor = id;
             concerns = std::move(found);

@@ -66,7 +66,7 @@ rolling_restart::rolling_restart(const switchover_context& context, active_opera
 void rolling_restart::report(const std::string& text, node_id stopped) {
     progress_.at("restart", text);
     diagnostic notice{fmt::format("a rolling restart is in progress: {}", text),
-                      "Wait for it to finish, or run \"replctl cluster abort\".", "daemon"};
+                      "Wait for it to finish, or run \"replctl cluster abort\".", cause_id::daemon};
     if (const member* standby = node_.cluster.find(stopped)) notice.peer = standby->name;
     node_.events.health.set_progress(restart_title, std::move(notice), restart_step_limit);
     if (stopped != 0) node_.peers.publish_status();

@@ -317,12 +317,12 @@ std::vector<finding> findings_for(switchover_purpose purpose,
     // The old primary still runs with the values that the restart is about to change.
     if (purpose == switchover_purpose::restart)
         std::erase_if(all, [](const finding& f) {
-            return f.check == "settings" ||
-                   (f.check == "configuration" && f.is != finding::verdict::blocked);
+            return f.check == cause_id::settings ||
+                   (f.check == cause_id::configuration && f.is != finding::verdict::blocked);
         });
     if (purpose == switchover_purpose::requested && !request.automatic) return all;
     for (finding& f : all)
-        if (f.check == "configuration" && f.is == finding::verdict::blocked)
+        if (f.check == cause_id::configuration && f.is == finding::verdict::blocked)
             f = {f.check, finding::verdict::warning, f.text, R"(See "replctl cluster diff".)"};
     return all;
 }

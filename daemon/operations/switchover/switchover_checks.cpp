@@ -48,7 +48,7 @@ public:
         switchover_basis basis = known;
         basis.to_replay_paused = facts_of(v_.to).replay_paused;
         if (!check_switchover_basis(basis, found_)) return std::move(found_);
-        if (const api::server_facts* primary = facts_or_finding(v_.from, "primary")) {
+        if (const api::server_facts* primary = facts_or_finding(v_.from, cause_id::primary)) {
             sessions(*primary);
             backups(*primary);
             archiver(*primary);
@@ -57,9 +57,9 @@ public:
         connections();
         files();
         for (const auto& [id, wrong] : v_.wrong_programs)
-            add("programs", grade::blocked, fmt::format("on {} {}", name(id), wrong.text),
+            add(cause_id::programs, grade::blocked, fmt::format("on {} {}", name(id), wrong.text),
                 fmt::format("{} Or use --force.", wrong.hint));
-        if (const api::server_facts* standby = facts_or_finding(v_.to, "standby")) {
+        if (const api::server_facts* standby = facts_or_finding(v_.to, cause_id::standby)) {
             replay(*standby);
             disk(*standby);
             limits(*standby);
@@ -76,8 +76,8 @@ private:
         return m != nullptr ? fmt::format("\"{}\"", m->name) : "?";
     }
 
-    void add(std::string check, grade is, std::string text, std::string hint = {}) {
-        found_.push_back({std::move(check), is, std::move(text), std::move(hint)});
+    void add(cause_id check, grade is, std::string text, std::string hint = {}) {
+        found_.push_back({check, is, std::move(text), std::move(hint)});
     }
 
     // Empty facts if that node sent none.
@@ -88,7 +88,7 @@ private:
     }
 
     // Null if its server could not be queried, which is a finding.
-    const api::server_facts* facts_or_finding(node_id id, const std::string& check) {
+    const api::server_facts* facts_or_finding(node_id id, cause_id check) {
         const api::server_facts& facts = facts_of(id);
         if (facts.answered()) return &facts;
         const std::string why = facts.failure.value_or("");
@@ -101,34 +101,34 @@ private:
 
     void sessions(const api::server_facts& facts) {
         if (facts.long_transactions > 0)
-            add("transactions", grade::warning,
+            add(cause_id::transactions, grade::warning,
                 fmt::format(
                     "{} been open for more than a minute (the longest for {} s) and will be rolled "
                     "back",
                     count_text(facts.long_transactions, "transaction has", "transactions have"),
                     static_cast<long long>(facts.longest_seconds.value_or(0))));
         else
-            add("transactions", grade::good,
+            add(cause_id::transactions, grade::good,
                 fmt::format("no transaction has been open for more than a minute; {} terminated by "
                             "the shutdown",
                             count_text(facts.sessions, "session will be", "sessions will be")));
         if (facts.prepared > 0)
-            add("prepared transactions", grade::warning,
+            add(cause_id::prepared_transactions, grade::warning,
                 fmt::format("{} locks on the new primary until committed or rolled back there",
                             count_text(facts.prepared, "prepared transaction keeps its",
                                        "prepared transactions keep their")));
         else
-            add("prepared transactions", grade::good, "there are none");
+            add(cause_id::prepared_transactions, grade::good, "there are none");
     }
 
     void backups(const api::server_facts& facts) {
         if (facts.backups > 0)
-            add("backups", grade::blocked,
+            add(cause_id::backups, grade::blocked,
                 fmt::format("{} running on the primary and would be terminated",
                             count_text(facts.backups, "base backup is", "base backups are")),
                 "Wait for it to finish, or use --force.");
         else
-            add("backups", grade::good, "no base backup is running");
+            add(cause_id::backups, grade::good, "no base backup is running");
     }
 
     void archiver(const api::server_facts& facts) {
@@ -140,13 +140,13 @@ private:
         if (found.is == archiver_remark::state::fails && facts.archive_ready == 1 && !is_broken &&
             postgres::parse_history_name(facts.archive_failed_wal.value_or("")))
             return add(
-                "archiver", grade::warning,
+                cause_id::archiver, grade::warning,
                 fmt::format("archive_command has rejected {}; no WAL is waiting",
                             facts.archive_failed_wal.value_or("")),
                 R"(If "replctl cluster show" still reports it afterwards, fix the command.)");
         const bool waits =
             found.is == archiver_remark::state::fails || found.is == archiver_remark::state::slow;
-        add("archiver", waits ? grade::blocked : grade::good, found.text,
+        add(cause_id::archiver, waits ? grade::blocked : grade::good, found.text,
             waits ? fmt::format("{} Or use --force.", found.hint) : "");
     }
 
@@ -163,35 +163,36 @@ private:
         for (const api::slot_facts& slot : facts_of(v_.to).slots)
             if (slot.is_stranded) stranded.push_back(slot.name);
         if (!logical.empty())
-            add("slots", grade::blocked,
+            add(cause_id::slots, grade::blocked,
                 fmt::format("logical slots do not exist on the new primary: {}",
                             fmt::join(logical, ", ")),
                 "Their consumers would lose their position. Stop them and recreate the slots "
                 "afterwards, or use --force.");
         else if (!stranded.empty())
-            add("slots", grade::warning,
+            add(cause_id::slots, grade::warning,
                 fmt::format("no worker synchronizes these slots to the new primary: {}",
                             fmt::join(stranded, ", ")),
                 "Their consumers may receive changes again, and a slot that was dropped will come "
                 "back. See \"replctl doctor\".");
         else if (!foreign.empty())
-            add("slots", grade::warning,
+            add(cause_id::slots, grade::warning,
                 fmt::format(
                     "slots that repld does not manage will be missing on the new primary: {}",
                     fmt::join(foreign, ", ")));
         else
-            add("slots", grade::good, "no slot will be missing on the new primary");
+            add(cause_id::slots, grade::good, "no slot will be missing on the new primary");
     }
 
     void connections() {
         if (!v_.wrong_address.empty())
-            add("connections", grade::refused, fmt::format("on {}, {}", from_, v_.wrong_address),
+            add(cause_id::connections, grade::refused,
+                fmt::format("on {}, {}", from_, v_.wrong_address),
                 fmt::format("Correct postgres.conninfo on {}, and restart repld there.", to_));
         else if (v_.to_refuses.empty())
-            add("connections", grade::good,
+            add(cause_id::connections, grade::good,
                 fmt::format("{} can connect to PostgreSQL on {}", from_, to_));
         else
-            add("connections", grade::blocked,
+            add(cause_id::connections, grade::blocked,
                 fmt::format("{} cannot connect to PostgreSQL on {} and could not follow it: {}",
                             from_, to_, v_.to_refuses),
                 "Check listen_addresses, port and pg_hba.conf there and see \"replctl doctor\", or "
@@ -200,10 +201,10 @@ private:
 
     void files() {
         for (const diagnostic& e : v_.file_errors)
-            add("files", grade::blocked, fmt::format("on {} {}", from_, e.text),
+            add(cause_id::files, grade::blocked, fmt::format("on {} {}", from_, e.text),
                 fmt::format("{} Or use --force.", e.hint));
         if (v_.file_errors.empty())
-            add("files", grade::good,
+            add(cause_id::files, grade::good,
                 fmt::format("{} has no errors in its configuration files", from_));
     }
 
@@ -211,7 +212,7 @@ private:
         const auto behind = static_cast<std::uint64_t>(
             std::max<std::int64_t>(facts.replay_bytes_behind.value_or(0), 0));
         if (has_blocking_sessions(facts))
-            add("sessions there", grade::warning,
+            add(cause_id::sessions_there, grade::warning,
                 fmt::format("sessions on {} are blocking replay and will be terminated if they "
                             "still do at the promotion: {}",
                             to_, fmt::join(*facts.replay_held_by, ", ")));
@@ -220,27 +221,27 @@ private:
         const bool large = behind > state_.settings.max_lag_bytes;
         if (facts.replay_paused) return;  // refused already
         if (!v_.replay_obstacle.empty() || (large && replay_is_held(facts)))
-            add("replay", grade::blocked,
+            add(cause_id::replay, grade::blocked,
                 fmt::format("{}, and {}", backlog,
                             v_.replay_obstacle.empty() ? "its replay is delayed or blocked"
                                                        : v_.replay_obstacle),
                 "Writes would stop for the whole replay. Try again when it has caught up, or use "
                 "--force.");
         else if (large)
-            add("replay", grade::warning,
+            add(cause_id::replay, grade::warning,
                 fmt::format("{}; the switchover waits for that while the primary accepts writes",
                             backlog));
         else if (facts.apply_delay_ms > 0)
-            add("replay", grade::warning, backlog);
+            add(cause_id::replay, grade::warning, backlog);
         else
-            add("replay", grade::good,
+            add(cause_id::replay, grade::good,
                 fmt::format("{} has {} to replay", to_, rounded_size(behind)));
     }
 
     void disk(const api::server_facts& facts) {
         if (!facts.free_bytes) return;
         const std::uint64_t free = *facts.free_bytes;
-        add("disk",
+        add(cause_id::disk,
             free < free_bytes_least    ? grade::refused
             : free < free_bytes_wanted ? grade::warning
                                        : grade::good,
@@ -259,15 +260,15 @@ private:
         }
         const std::string lowered = limits_below(target, facts_of(v_.from));
         if (!too_low.empty())
-            add("settings", grade::blocked,
+            add(cause_id::settings, grade::blocked,
                 fmt::format("would not start as a standby of {}: {}", to_,
                             fmt::join(too_low, "; ")),
                 "Raise those settings and restart, or use --force.");
         else if (!lowered.empty())
-            add("settings", grade::warning,
+            add(cause_id::settings, grade::warning,
                 fmt::format("{} has lower values than the primary: {}", to_, lowered));
         else
-            add("settings", grade::good,
+            add(cause_id::settings, grade::good,
                 fmt::format("every other node can be a standby of {}", to_));
     }
 
@@ -281,10 +282,11 @@ private:
             fmt::format("{} can serve {} standbys, and {} are needed", to_, capacity, needed);
         // One more slot keeps the WAL for a rewind.
         if (capacity >= needed && slots == needed)
-            add("standbys", grade::warning, fmt::format("{}, plus one slot for a rewind", serves),
+            add(cause_id::standbys, grade::warning,
+                fmt::format("{}, plus one slot for a rewind", serves),
                 "Raise max_replication_slots there and restart.");
         else
-            add("standbys", capacity >= needed ? grade::good : grade::refused, serves);
+            add(cause_id::standbys, capacity >= needed ? grade::good : grade::refused, serves);
     }
 
     // Settings in the files of both servers that do no harm in the current roles, but may in the
@@ -294,11 +296,11 @@ private:
         for (const auto& [id, role] :
              {std::pair(v_.from, server_role::standby), std::pair(v_.to, server_role::primary)})
             for (const setting_finding& f : check_settings(facts_of(id).next_start, role))
-                add("new roles", f.fatal ? grade::blocked : grade::warning,
+                add(cause_id::new_roles, f.fatal ? grade::blocked : grade::warning,
                     fmt::format("on {} {}", name(id), f.text),
                     f.fatal ? fmt::format("{} Or use --force.", f.hint) : f.hint);
         if (found_.size() == before)
-            add("new roles", grade::good, "no setting conflicts with the new roles");
+            add(cause_id::new_roles, grade::good, "no setting conflicts with the new roles");
     }
 
     void rewind() {
@@ -307,9 +309,11 @@ private:
         auto why = check_rewind(primary, primary.next_start);
         if (!why) why = check_directories(primary);
         if (why)
-            add("rewind", grade::warning, fmt::format("{}: {}", from_, why->text), why->hint);
+            add(cause_id::rewind, grade::warning, fmt::format("{}: {}", from_, why->text),
+                why->hint);
         else
-            add("rewind", grade::good, fmt::format("{} can be rewound if necessary", from_));
+            add(cause_id::rewind, grade::good,
+                fmt::format("{} can be rewound if necessary", from_));
     }
 
     const switchover_view& v_;

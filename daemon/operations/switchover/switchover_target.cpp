@@ -218,7 +218,7 @@ task<result<switchover_view>> examine_switchover(const switchover_context& ctx,
     if (target == nullptr) co_return view;
     view.takeover = target->takeover;
     for (const diagnostic& t : target->troubles)
-        if (t.check == "programs") view.wrong_programs[asked.to] = {t.text, t.hint};
+        if (t.check == cause_id::programs) view.wrong_programs[asked.to] = {t.text, t.hint};
     co_return view;
 }
 

@@ -21,7 +21,7 @@ constexpr duration clone_retry_most = std::chrono::minutes(10);
 constexpr duration turn_limit = std::chrono::minutes(10);
 
 activity getting_upgraded_data() {
-    return {"upgrade", "get the new data after the upgrade",
+    return {cause_id::upgrade, "get the new data after the upgrade",
             "Fix the cause; repld retries automatically.", true};
 }
 

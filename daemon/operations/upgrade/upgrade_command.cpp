@@ -144,7 +144,7 @@ private:
             co_await node_.cluster.changes.next(platform::boot_now() + upgrade_report_interval);
         }
         if (!reviewed_)
-            findings_.push_back({"pg_upgrade", api::finding::verdict::refused,
+            findings_.push_back({cause_id::pg_upgrade, api::finding::verdict::refused,
                                  to_string(outcome_->error()), outcome_->error().hint});
     }
 
@@ -175,16 +175,16 @@ private:
         reviewed_ = true;
         if (warnings.empty())
             findings_.push_back(
-                {"pg_upgrade", api::finding::verdict::good, "pg_upgrade --check passed"});
+                {cause_id::pg_upgrade, api::finding::verdict::good, "pg_upgrade --check passed"});
         else
-            findings_.push_back({"pg_upgrade", api::finding::verdict::warning,
+            findings_.push_back({cause_id::pg_upgrade, api::finding::verdict::warning,
                                  fmt::format("pg_upgrade --check passed with warnings\n{}",
                                              fmt::join(warnings, "\n"))});
         std::vector<node_id> self{view_.primary};
         co_await rehearse_on(std::move(self), "testing the new version on the primary");
         if (node_.operations.find(operation::kind::upgrade)->abort_requested)
             findings_.push_back(
-                {"operation", api::finding::verdict::refused, "the upgrade was aborted"});
+                {cause_id::operation, api::finding::verdict::refused, "the upgrade was aborted"});
         else
             for (api::finding& each : check_rehearsals(refreshed_view(), rehearsals_))
                 findings_.push_back(std::move(each));

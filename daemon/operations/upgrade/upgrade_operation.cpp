@@ -208,8 +208,8 @@ void upgrade_operation::report_failure(const operation_result& ended) {
     const std::string text = fmt::format("the {} needs your intervention", journal_.title());
     node_.events.record(
         {severity::error, "upgrade_failed", fmt::format("{}: {}", text, to_string(why)), {}});
-    node_.events.health.set("failed upgrade",
-                            {{fmt::format("{}: {}", text, why.message), restart_hint, "upgrade"}});
+    node_.events.health.set("failed upgrade", {{fmt::format("{}: {}", text, why.message),
+                                                restart_hint, cause_id::upgrade}});
 }
 
 // Kills pg_upgrade at once. The step then fails, and the runner undoes the upgrade.

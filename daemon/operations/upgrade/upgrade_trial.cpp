@@ -60,7 +60,7 @@ task<void> call_for_trial(node_services node, node_id standby, api::upgrade_tria
 }
 
 upgrade_trials::measurement not_measured(std::string_view why) {
-    return {{"measure", api::finding::verdict::warning,
+    return {{cause_id::measure, api::finding::verdict::warning,
              fmt::format("could not measure the downtime: {}", why)}};
 }
 
@@ -70,11 +70,11 @@ upgrade_trials::measurement measured_on(const std::string& name,
     if (!reply) return not_measured(one_line(reply.error()));
     api::upgrade_trial figures = *reply;
     if (!figures.failure.empty())
-        return {{"measure", api::finding::verdict::refused,
+        return {{cause_id::measure, api::finding::verdict::refused,
                  fmt::format(R"(the upgrade fails on a copy of "{}": {})", name, figures.failure),
                  figures.hint}};
     figures.node = name;
-    return {{"measure", api::finding::verdict::good,
+    return {{cause_id::measure, api::finding::verdict::good,
              fmt::format("writes would stop for about {} ms, measured on a copy of \"{}\": stop {} "
                          "ms, pg_upgrade {} ms, start {} ms",
                          figures.interrupted.value_or(std::chrono::milliseconds()).count(), name,

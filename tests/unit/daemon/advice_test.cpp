@@ -92,7 +92,7 @@ TEST_CASE_METHOD(advice_fixture, "advice: a switchover gets its target, or its f
 }
 
 TEST_CASE_METHOD(advice_fixture, "advice: only --force passes a failing archiver") {
-    statuses[1].troubles = {{.check = "archiving"}};
+    statuses[1].troubles = {{.check = cause_id::archiving}};
     CHECK(next("standby switchover").empty());
     CHECK(next("standby switchover --force") == R"("replctl standby switchover --force --to n2")");
 }
@@ -147,10 +147,10 @@ TEST_CASE_METHOD(advice_fixture, "advice: a restart is not advised while it woul
         statuses[1].commits->push_back({api::obstacle_cause::no_sessions});
     }
     SECTION("an error in a file") {
-        statuses[3].troubles = {{.check = "files"}};
+        statuses[3].troubles = {{.check = cause_id::files}};
     }
     SECTION("no fit standby") {
-        statuses[2].troubles = statuses[3].troubles = {{.check = "fitness"}};
+        statuses[2].troubles = statuses[3].troubles = {{.check = cause_id::fitness}};
     }
     CHECK(next("cluster restart --pending") == first);
 }
@@ -159,7 +159,8 @@ TEST_CASE_METHOD(advice_fixture,
                  "advice: a delay does not prevent a restart, nor does what it cures") {
     delay(3);
     statuses[3].streaming = false;
-    statuses[2].troubles = {{.check = "fitness", .action = api::propose("cluster restart")}};
+    statuses[2].troubles = {
+        {.check = cause_id::fitness, .action = api::propose("cluster restart")}};
     CHECK(next("cluster restart") == R"("replctl cluster restart")");
 }
 

@@ -44,8 +44,8 @@ TEST_CASE("codec: optional keys are absent, and empty optionals of other keys ar
     CHECK(api::encode(api::leave_request{.node = "n2"}) ==
           json{{"node", "n2"}, {"role", ""}, {"force", false}, {"dry_run", false}});
     CHECK(api::encode(std::optional<int>()).is_null());
-    CHECK(api::encode(api::finding{"disk", api::finding::verdict::good, "fine"})["verdict"] ==
-          "ok");
+    CHECK(api::encode(api::finding{cause_id::disk, api::finding::verdict::good,
+                                   "fine"})["verdict"] == "ok");
 }
 
 TEST_CASE("codec: a response of another version is read as far as it fits") {

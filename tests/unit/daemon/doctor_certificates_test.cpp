@@ -34,7 +34,7 @@ struct site_view {
         std::vector<api::doctor_finding> found;
         for (const diagnostic& each : run_doctor_checks(view)) found.push_back({each});
         std::erase_if(found, [](const auto& f) {
-            return f.check != "certificate" && f.check != "cluster key";
+            return f.check.name() != "certificate" && f.check.name() != "cluster key";
         });
         return found;
     }

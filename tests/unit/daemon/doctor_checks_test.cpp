@@ -15,7 +15,7 @@ TEST_CASE("a healthy cluster: every check is made and finds nothing") {
     const auto found = f.examine();
     CHECK(found.size() > 40);
     for (const api::doctor_finding& one : found) {
-        INFO(one.node_id.value_or(0) << " " << one.check << ": " << one.text);
+        INFO(one.node_id.value_or(0) << " " << one.check.name() << ": " << one.text);
         CHECK(one.verdict() == verdict::ok);
         CHECK_FALSE(one.text.empty());
         CHECK(one.hint.empty());
@@ -37,13 +37,13 @@ const std::vector<row> rows = {
      [](doctor_fixture& f) {
          f.view.leader = 0;
          f.view.warnings = {
-             {.text = "there is no primary", .hint = "Explain.", .check = "primary"}};
+             {.text = "there is no primary", .hint = "Explain.", .check = cause_id::primary}};
      }},
     {0, "repld versions", verdict::warning,
      [](doctor_fixture& f) {
          f.view.warnings = {{.text = "mixed",
                              .hint = "Upgrade.",
-                             .check = "repld versions",
+                             .check = cause_id::repld_versions,
                              .severity = severity_level::warning}};
      }},
     {0, "PostgreSQL versions", verdict::problem,
@@ -178,9 +178,9 @@ TEST_CASE("every check turns, and no other does") {
         bool seen = false;
         for (const api::doctor_finding& one : f.examine()) {
             INFO("expected " << r.node << " " << r.check << "; found " << one.node_id.value_or(0)
-                             << " " << one.check << ": " << one.text);
-            const bool meant = one.node_id.value_or(0) == r.node && one.check == r.check && !seen &&
-                               one.verdict() != verdict::ok;
+                             << " " << one.check.name() << ": " << one.text);
+            const bool meant = one.node_id.value_or(0) == r.node && one.check.name() == r.check &&
+                               !seen && one.verdict() != verdict::ok;
             CHECK(one.verdict() == (meant ? r.expected : verdict::ok));
             if (meant) CHECK((one.verdict() == verdict::unknown || !one.hint.empty()));
             seen = seen || meant;
@@ -194,7 +194,7 @@ TEST_CASE("logical slots: a copy on every standby is well, a slot in its way is 
     doctor_fixture f;
     const auto of_slots = [&f](node_id id) {
         for (const api::doctor_finding& one : f.examine())
-            if (one.node_id == id && one.check == "logical slots") return one.verdict();
+            if (one.node_id == id && one.check.name() == "logical slots") return one.verdict();
         return verdict::unknown;
     };
     json& standby = f.reports[2]["server"]["slots"];
@@ -220,7 +220,8 @@ TEST_CASE("a slot that repld is about to make is not missed") {
     server["slots_coming"] = {"repld_1", "repld_rewind"};
     const auto missed = [&f] {
         for (const api::doctor_finding& one : f.examine())
-            if (one.node_id == 2U && one.check == "slots" && one.verdict() == verdict::problem)
+            if (one.node_id == 2U && one.check.name() == "slots" &&
+                one.verdict() == verdict::problem)
                 return one.text;
         return std::string();
     };
@@ -233,21 +234,22 @@ TEST_CASE("a slot that repld is about to make is not missed") {
 
 TEST_CASE("what cluster show warns of is a finding, and is told once") {
     doctor_fixture f;
-    f.view.warnings = {{.text = "node \"n2\" does not stream", .check = "streaming", .node = "n2"},
-                       {.text = "node \"n2\" has no guard", .check = "guard", .node = "n2"},
-                       {.text = "the cluster is paused", .check = "pause"}};
+    f.view.warnings = {
+        {.text = "node \"n2\" does not stream", .check = cause_id::streaming, .node = "n2"},
+        {.text = "node \"n2\" has no guard", .check = cause_id::guard, .node = "n2"},
+        {.text = "the cluster is paused", .check = cause_id::pause}};
     f.reports[2]["guard"] = "is not there";
     std::vector<std::string> found;
     for (const api::doctor_finding& one : f.examine())
         if (one.verdict() == verdict::problem)
-            found.push_back(std::to_string(one.node_id.value_or(0)) + one.check);
+            found.push_back(std::to_string(one.node_id.value_or(0)) + one.check.name());
     CHECK(found == std::vector<std::string>{"2guard", "2streaming", "0pause"});
 }
 
 TEST_CASE("the end of a certificate is told once") {
     doctor_fixture f;
     const diagnostic ended{"cannot use certificate file \"/site/n.crt\"", "Renew it.",
-                           "certificate"};
+                           cause_id::certificate};
     const auto problems = [&](double seconds_left) {
         f.reports[2]["proofs"] = {{"file", "/site/n.crt"},
                                   {"ends", "2027-01-01 00:00:00 UTC"},
@@ -255,12 +257,13 @@ TEST_CASE("the end of a certificate is told once") {
                                   {"lifetime_seconds", 1e7}};
         std::vector<std::string> found;
         for (const api::doctor_finding& one : f.examine())
-            if (one.verdict() == verdict::problem) found.push_back(one.check + ": " + one.text);
+            if (one.verdict() == verdict::problem)
+                found.push_back(one.check.name() + ": " + one.text);
         return found;
     };
     f.reports[2]["troubles"].push_back(api::encode(ended));
     f.view.warnings = {
-        {.text = "node \"n2\": " + ended.text, .check = "certificate", .node = "n2"}};
+        {.text = "node \"n2\": " + ended.text, .check = cause_id::certificate, .node = "n2"}};
     CHECK(problems(-60) ==
           std::vector<std::string>{"certificate: expired on 2027-01-01 00:00:00 UTC"});
     // It counts from tomorrow on: the clock of that host is wrong.
@@ -296,7 +299,7 @@ TEST_CASE("one dead host is one finding, and another fault is still listed") {
         std::vector<std::string> found;
         for (const api::doctor_finding& one : f.examine())
             if (one.verdict() != verdict::ok)
-                found.push_back(one.node.value_or("") + " " + one.check);
+                found.push_back(one.node.value_or("") + " " + one.check.name());
         return found;
     };
     CHECK(wrong() == std::vector<std::string>{"n2 daemon"});
@@ -318,7 +321,7 @@ TEST_CASE("a missing line of pg_hba.conf is told, for the host that needs it") {
     f.reports[2]["reached"][0]["ways"]["sql"] =
         probe(false, "FATAL: no pg_hba.conf entry for host");
     for (const api::doctor_finding& one : f.examine()) {
-        if (one.check != "connections" || one.verdict() == verdict::ok) continue;
+        if (one.check.name() != "connections" || one.verdict() == verdict::ok) continue;
         CHECK(one.hint.find("pg_hba.conf of n1") != std::string::npos);
         CHECK(one.hint.find("10.0.0.2/32") != std::string::npos);
     }
@@ -329,7 +332,7 @@ TEST_CASE("a line of pg_hba.conf is for the address that PostgreSQL saw") {
     f.reports[2]["reached"][0]["ways"]["sql"] =
         probe(false, "FATAL: no pg_hba.conf entry for host \"10.0.0.13\", user \"repld\"");
     for (const api::doctor_finding& one : f.examine()) {
-        if (one.check != "connections" || one.verdict() == verdict::ok) continue;
+        if (one.check.name() != "connections" || one.verdict() == verdict::ok) continue;
         CHECK(one.hint.find("10.0.0.13/32") != std::string::npos);
         CHECK(one.hint.find("10.0.0.2/32") == std::string::npos);
     }
@@ -374,7 +377,7 @@ TEST_CASE("doctor names folders that stand in the way of a copy or a rewind") {
     facts["closed_folders"] = {"lost+found"};
     const auto told = [&] {
         for (const api::doctor_finding& found : f.examine())
-            if (found.node_id == 1U && found.check == "rewind" &&
+            if (found.node_id == 1U && found.check.name() == "rewind" &&
                 found.verdict() == verdict::problem)
                 return found.text + " " + found.hint;
         return std::string();
@@ -390,7 +393,7 @@ TEST_CASE("settings that repld has changed for a while are listed, and are no pr
     doctor_fixture f;
     const auto told = [&] {
         for (const api::doctor_finding& found : f.examine())
-            if (found.node_id == 2U && found.check == "held settings" &&
+            if (found.node_id == 2U && found.check.name() == "held settings" &&
                 found.verdict() == verdict::ok)
                 return found.text;
         return std::string();
@@ -410,7 +413,7 @@ TEST_CASE("doctor reports another manager, and what repmgr has left behind") {
     report["server"]["slots"].push_back({{"name", "repmgr_slot_3"}, {"active", false}});
     report["server"]["slots"].push_back({{"name", "repmgr_slot_4"}, {"active", true}});
     auto found = f.examine();
-    std::erase_if(found, [](const auto& one) { return one.check != "other managers"; });
+    std::erase_if(found, [](const auto& one) { return one.check.name() != "other managers"; });
     REQUIRE(found.size() == 2);
     CHECK(found[0].verdict() == verdict::problem);
     CHECK(found[0].text.starts_with("repmgrd is running"));

@@ -33,7 +33,7 @@ struct health_fixture {
 
 TEST_CASE("health: only a failure that persists is a problem, until it works or is abandoned") {
     health_fixture f;
-    const activity work{"slots", "keep the slots", "Make room."};
+    const activity work{cause_id::slots, "keep the slots", "Make room."};
     const error full{errc::io, "disk full", "It was password=hunter2 here."};
     f.health.failed(work, full);
     f.now += 20s;
@@ -97,13 +97,13 @@ TEST_CASE("a rejected login is reported without the activities that it fails") {
     f.health.add_source([&] { return login; });
     for (int attempt = 0; attempt < 2; ++attempt) {
         f.now += health_monitor::grace;
-        const activity slots{"slots", "keep the slots"};
-        const activity http{"http", "listen"};
+        const activity slots{cause_id::slots, "keep the slots"};
+        const activity http{cause_id::http, "listen"};
         f.health.failed(slots, {errc::postgres, "rejected", "", "", error_kind::login_rejected});
         f.health.failed(http, {errc::io, "in use"});
     }
     REQUIRE(f.health.problems().size() == 2);
-    CHECK(f.health.problems().back().check == "http");
+    CHECK(f.health.problems().back().check.name() == "http");
     login.clear();
-    CHECK(f.health.problems().back().check == "slots");
+    CHECK(f.health.problems().back().check.name() == "slots");
 }

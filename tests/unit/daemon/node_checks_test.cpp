@@ -42,13 +42,13 @@ struct node_check_fixture {
     }
     level of(const std::string& check) {
         for (const api::node_check& c : run())
-            if (c.check == check) return c.is;
+            if (c.check.name() == check) return c.is;
         FAIL("no check \"" + check + "\"");
         return level::ok;
     }
     void all_good() {
         for (const api::node_check& c : run()) {
-            INFO(c.check << ": " << c.text);
+            INFO(c.check.name() << ": " << c.text);
             CHECK(c.is == level::ok);
         }
     }
@@ -66,7 +66,7 @@ TEST_CASE("node check: a whole primary and a whole standby") {
 TEST_CASE("node check: only this node's problems make its health critical") {
     node_check_fixture f;
     f.view.warnings = {{.text = "could not rejoin", .node = "n2"},
-                       api::diagnose(severity_level::warning, "n1", "", "no guard")};
+                       api::diagnose(severity_level::warning, "n1", cause_id::none, "no guard")};
     f.all_good();
     f.as_standby();
     CHECK(f.of("health") == level::critical);

@@ -55,7 +55,7 @@ std::string remedy_of(const api::probe_result& way) {
     doctor_fixture f;
     f.reports[2]["reached"][0]["ways"]["sql"] = api::encode(way);
     for (const api::doctor_finding& one : f.examine())
-        if (one.node_id == 2U && one.check == "connections") return one.hint;
+        if (one.node_id == 2U && one.check.name() == "connections") return one.hint;
     return {};
 }
 

@@ -27,7 +27,7 @@ struct restart_fixture {
     }
     [[nodiscard]] bool blocks(const std::string& check) const {
         return std::ranges::any_of(plan_restart(view).findings, [&](const api::finding& f) {
-            return f.check == check && f.is == api::finding::verdict::blocked;
+            return f.check.name() == check && f.is == api::finding::verdict::blocked;
         });
     }
 };

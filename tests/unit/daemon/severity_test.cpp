@@ -38,7 +38,7 @@ struct severity_fixture : test::status_fixture {
     [[nodiscard]] severity_level severity_of(const std::string& name,
                                              const std::string& check) const {
         for (const diagnostic& each : shown().warnings)
-            if (each.node.value_or("") == name && each.check == check) return each.severity;
+            if (each.node.value_or("") == name && each.check.name() == check) return each.severity;
         return severity_level::ok;
     }
     [[nodiscard]] api::check_level health_of(node_id id) const {
@@ -70,7 +70,7 @@ struct severity_fixture : test::status_fixture {
         CHECK(std::ranges::any_of(all, [&](const api::doctor_finding& each) {
             const auto received = api::decode<api::doctor_finding>(api::encode(each)).value();
             return received.node == name && received.severity == wanted &&
-                   (received.check == check || received.check == "server");
+                   (received.check.name() == check || received.check.name() == "server");
         }));
 
         CHECK(health_of(id) == (!counts                             ? api::check_level::ok
@@ -90,10 +90,59 @@ TEST_CASE("every severity of a host's finding reaches every reader") {
         severity_fixture f;
         node_status& own = f.statuses[2];
         (severity == severity_level::notice ? own.notices : own.troubles)
-            .push_back({.text = "it is", .check = "replay", .severity = severity});
+            .push_back({.text = "it is", .check = cause_id::replay, .severity = severity});
         f.pass(1s);
         f.expect(2, "replay", severity);
     }
+}
+
+TEST_CASE("every reader reports every cause by its name, with the severity of the table") {
+    std::vector<reported_cause> causes{reported_cause::named("from a later release")};
+    for (const api::cause_traits& each : api::all_causes())
+        if (!each.name.empty()) causes.emplace_back(each.id);
+    REQUIRE(causes.front().id() == cause_id::unrecognized);
+    for (const reported_cause& cause : causes) {
+        const std::string name = cause.name();
+        const severity_level severity = cause.traits().severity;
+        CAPTURE(name);
+        CHECK(reported_cause::named(name) == cause);
+        const diagnostic found{.text = "it is", .check = cause, .severity = severity};
+        CHECK(api::encode(found)["check"] == name);
+        const json named{{"check", name}};
+        CHECK(api::decode<api::finding>(named)->check == cause);
+        CHECK(api::decode<api::obstacle>(named)->check == cause);
+        CHECK(api::encode(api::decode<api::node_check>(named).value())["check"] == name);
+
+        severity_fixture f;
+        f.statuses[2].troubles.push_back(found);
+        f.pass(1s);
+        f.expect(2, name, severity);
+        metrics_facts metrics;
+        metrics.shown = f.shown();
+        CHECK((metrics_text(metrics).find("check=\"" + name + '"') != std::string::npos) ==
+              found.is_problem());
+
+        doctor_view examined;
+        examined.state = &f.state;
+        examined.reports[2].accepted_warnings = {name};
+        const diagnostic lesser{.check = cause, .severity = severity_level::warning};
+        CHECK(present_findings(examined, {lesser}).front().accepted);
+    }
+}
+
+TEST_CASE_METHOD(severity_fixture, "a reboot does not excuse a standby that must be re-cloned") {
+    const node_status before = statuses[3];
+    reboot(3);
+    statuses[3] = before;
+    statuses[3].streaming = false;
+    statuses[3].advice = "Clone it.";
+    statuses[3].repair = api::action{api::invocation::of("standby clone", "n3")};
+    pass(1s);
+    expect(3, "streaming", severity_level::critical);
+    CHECK(shown().nodes[2].planned.empty());
+    CHECK(shown().warnings.front().action);
+    reboot(3);
+    expect(3, "daemon", severity_level::critical);
 }
 
 TEST_CASE("the documented fields advisory and verdict follow from the severity") {
@@ -232,10 +281,10 @@ TEST_CASE_METHOD(severity_fixture, "only a warning can be accepted, and only by 
     doctor_view examined;
     examined.state = &state;
     examined.reports[2].accepted_warnings = {"clone"};
-    const auto all =
-        present_findings(examined, {api::diagnose(severity_level::warning, "n2", "clone", ""),
-                                    api::diagnose(severity_level::warning, "n3", "clone", ""),
-                                    api::diagnose(severity_level::critical, "n2", "clone", "")});
+    const auto all = present_findings(
+        examined, {api::diagnose(severity_level::warning, "n2", cause_id::clone, ""),
+                   api::diagnose(severity_level::warning, "n3", cause_id::clone, ""),
+                   api::diagnose(severity_level::critical, "n2", cause_id::clone, "")});
     CHECK((all[0].accepted && all[0].verdict() == api::doctor_verdict::ok));
     CHECK_FALSE(all[1].accepted);
     CHECK_FALSE(all[2].accepted);

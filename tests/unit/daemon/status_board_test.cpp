@@ -285,8 +285,8 @@ TEST_CASE("a node that reaches nobody says that it is cut off, once") {
 
 TEST_CASE("a warning never gives way to a less serious one") {
     std::vector<diagnostic> warnings{
-        api::diagnose(severity_level::warning, "n2", "replay", "paused"),
-        api::diagnose(severity_level::critical, "n2", "streaming", "not streaming")};
+        api::diagnose(severity_level::warning, "n2", cause_id::replay, "paused"),
+        api::diagnose(severity_level::critical, "n2", cause_id::streaming, "not streaming")};
     keep_root_causes(warnings);
     CHECK(warnings.size() == 2);
 }
@@ -337,7 +337,7 @@ TEST_CASE("different builds are reported but are no problem") {
         const auto report = describe_cluster(board, state, leading(), 1, now);
         CHECK_FALSE(report.has_problems());
         for (const auto& w : report.warnings)
-            if (w.check == "repld versions") return w.detail;
+            if (w.check.name() == "repld versions") return w.detail;
         return std::string();
     };
     for (const node_id id : {1U, 2U, 9U}) announce(id, "0.7.0", "aaaaaaaa");

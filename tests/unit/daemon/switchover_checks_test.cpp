@@ -50,7 +50,7 @@ struct switchover_fixture {
     }
     check_verdict of(const std::string& check) {
         for (const finding& f : all())
-            if (f.check == check) return f.is;
+            if (f.check.name() == check) return f.is;
         FAIL("no check \"" + check + "\"");
         return check_verdict::good;
     }
@@ -63,7 +63,7 @@ TEST_CASE("a switchover that nothing speaks against: every check is made, and go
     const auto all = f.all();
     CHECK(all.size() >= 14);
     for (const finding& one : all) {
-        INFO(one.check << ": " << one.text);
+        INFO(one.check.name() << ": " << one.text);
         CHECK(one.is == check_verdict::good);
         CHECK_FALSE(one.text.empty());
     }
@@ -108,7 +108,7 @@ TEST_CASE("a primary that could not be asked for its standbys does not call the 
     switchover_fixture f;
     f.view.standbys_known = f.view.to_streaming = false;
     for (const finding& one : f.all())
-        if (one.check == "streaming") {
+        if (one.check.name() == "streaming") {
             CHECK(one.is == check_verdict::refused);
             CHECK(one.text.find("could not ask") != std::string::npos);
         }

@@ -50,7 +50,7 @@ struct view_of : upgrade_view {
     [[nodiscard]] grade verdict(const std::string& check) {
         grade worst = grade::good;
         for (const api::finding& f : findings())
-            if (f.check == check) worst = std::max(worst, f.is);
+            if (f.check.name() == check) worst = std::max(worst, f.is);
         return worst;
     }
 };
@@ -60,7 +60,7 @@ struct view_of : upgrade_view {
 TEST_CASE("upgrade checks: nothing stands in the way") {
     view_of v;
     for (const api::finding& f : v.findings()) {
-        INFO(f.check << ": " << f.text);
+        INFO(f.check.name() << ": " << f.text);
         CHECK(f.is == grade::good);
     }
 }
