@@ -7,8 +7,8 @@
 #include <optional>
 #include <utility>
 
-#include "async/disk_worker.hpp"
 #include "async/delay.hpp"
+#include "async/disk_worker.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/archive/archive_status.hpp"
 #include "postgres/format/wal_file.hpp"
@@ -63,14 +63,15 @@ task<bool> archive_keeper::complete(duration limit) {
     const auto lacks_some = [this] {
         return archiver_.facts().mode != "off" && known_ < local_.last().timeline;
     };
-    while (!host_.stopped() && archiver_.serves_writes() && lacks_some() && platform::boot_now() < deadline)
+    while (!host_.stopped() && archiver_.serves_writes() && lacks_some() &&
+           platform::boot_now() < deadline)
         co_await async::delay(shortest_wait);
     co_return !lacks_some();
 }
 
 archive_observation archive_keeper::observation() const {
     archive_observation seen{.foreign = foreign_.highest()};
-    if (local_.last().archive_mode == "off") return seen;
+    if (local_.last().archive_mode_is("off")) return seen;
     if (reign_ == local_.last().timeline && is_readable())
         seen.newest = fetchable_name(archiver_.facts().archived);
     if (const auto& written = cluster_.durable().written; seen.newest.empty() && written)
@@ -131,7 +132,8 @@ task<duration> archive_keeper::serve_primary() {
     }
     if (archiver_.facts().works) inquiry_ = {};
     const fs::path data = server_.settings().data_directory;
-    std::function<result<postgres::archiver_view>()> read = [data, living, facts = archiver_.facts()] {
+    std::function<result<postgres::archiver_view>()> read = [data, living,
+                                                             facts = archiver_.facts()] {
         postgres::archiver_view seen;
         auto waiting = postgres::waiting_for_archiver(data);
         if (!waiting) return result<postgres::archiver_view>(waiting.error());
@@ -163,7 +165,8 @@ task<duration> archive_keeper::serve_primary() {
         co_return archive_pause::seldom;
     }
     // Settling the history files of many earlier timelines can take minutes.
-    if (step.what == archive_step::act::wait && postgres::is_own_segment(archiver_.facts().archived, living))
+    if (step.what == archive_step::act::wait &&
+        postgres::is_own_segment(archiver_.facts().archived, living))
         co_await prove_fetchable();
     if (step.what == archive_step::act::compare) {
         const auto same = co_await inquire(step.name);
@@ -253,7 +256,8 @@ task<std::optional<bool>> archive_keeper::inquire(std::string name) {
     const auto verdict = inquiry_.found(name, there, platform::boot_now());
     if (verdict.news)
         archiver_.say(there == archived_copy::unknown ? severity::warning : severity::error,
-            "archive_refused", refusal_text(name, there, !local_.last().restore_command.empty()));
+                      "archive_refused",
+                      refusal_text(name, there, !local_.last().lacks_restore_command()));
     co_return there == archived_copy::same;
 }
 
@@ -267,7 +271,8 @@ task<void> archive_keeper::settle_same(std::string name, bool tell) {
     const archive_state wanted = good ? archive_state::done : archive_state::ready;
     const bool marked = co_await archiver_.mark(name, wanted);
     if (!good || !marked) co_return;
-    if (there == archived_copy::same) static_cast<void>(co_await archiver_.keep_if_half(name, there));
+    if (there == archived_copy::same)
+        static_cast<void>(co_await archiver_.keep_if_half(name, there));
     if (there != archived_copy::same)
         archiver_.say(severity::notice, "archive_refused", other_copy_text(name));
     else if (tell)

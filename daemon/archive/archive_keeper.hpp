@@ -18,8 +18,8 @@
 #include "core/time.hpp"
 #include "core/types.hpp"
 #include "postgres/server/server.hpp"
-#include "services/services.hpp"
 #include "services/scheduler.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 
@@ -94,7 +94,7 @@ private:
     std::string unfetched_{};  // the newest archived file at the last attempt
     duration patience_ = shortest_wait;
     std::string offered_{};
-    bool led_ = false;                  // before the present pause
+    bool led_ = false;  // before the present pause
     bool busy_ = false;
     duration pause_ = archive_pause::soon;
 };

@@ -27,7 +27,7 @@ constexpr duration next_file_within = std::chrono::seconds(4);
 constexpr duration backlog_patience = std::chrono::seconds(5);
 constexpr duration backlog_poll_interval = std::chrono::milliseconds(200);
 
-const activity wal_archiving{"archiving", "archive WAL",
+const activity wal_archiving{cause_id::archiving, "archive WAL",
                              "Fix archive_command on that node; the PostgreSQL log has its output. "
                              "Until then pg_wal keeps growing.",
                              true};
@@ -65,19 +65,22 @@ archive_monitor::archive_monitor(const node_services& node, archive_keeper& keep
 void archive_monitor::add_jobs(scheduler& jobs) {
     jobs.add({.name = "archive ledger",
               .runs_in = situation::non_member,
-.interval = every(archiver_interval),
+              .interval = every(archiver_interval),
               .prepare = [this] { return load(); },
               .run = [this] { return update_ledger(); }});
     jobs.add({.name = "archive gaps",
               .interval = every(archiver_interval),
               .runs_at_start = false,
               .run = [this] { return check_gaps(); }});
-    add_audit_job(jobs, node_, [this] { return describe_subject(); }, audited_);
+    add_audit_job(
+        jobs, node_, [this] { return describe_subject(); }, audited_);
 }
 
+// Only a restart changes archive_mode, so a ledger that was begun shows that it is still on.
 bool archive_monitor::is_primary() const {
-    return node_.cluster.leads() && node_.server->last().core.state == server_state::primary &&
-           node_.server->last().archive_mode != "off";
+    const postgres::observation& seen = node_.server->last();
+    const bool archives = seen.parameters ? seen.has_archiving() : gaps_ != nullptr;
+    return node_.cluster.leads() && seen.core.state == server_state::primary && archives;
 }
 
 bool archive_monitor::keeps_ledger() const {
@@ -104,7 +107,7 @@ archive_observation archive_monitor::observation() const {
 }
 
 std::optional<api::archive_status> archive_monitor::status() const {
-    if (node_.server->last().archive_mode == "off") return std::nullopt;
+    if (node_.server->last().archive_mode_is("off")) return std::nullopt;
     const api::segment_range own = store_.now().own;
     const auto& facts = keeper_.archiver().facts();
     const bool can_archive = facts.mode != "on" || !facts.command.empty();
@@ -156,7 +159,7 @@ std::optional<archive_verdict> archive_monitor::verdict() const {
         !store_.now().ledger.suspects.empty())
         return unknown("the check is not finished");
     if (!keeper_.is_readable())
-        return unknown(node_.server->last().restore_command.empty()
+        return unknown(node_.server->last().lacks_restore_command()
                            ? "restore_command is not set"
                            : "restore_command has not fetched an archived file yet");
     const timeline_id since = std::max(node_.cluster.state()->settings.gap_acknowledged,
@@ -175,7 +178,7 @@ std::uint64_t archive_monitor::slot_limit() const {
 lsn archive_monitor::keep_wal_from() const {
     const postgres::observation& seen = node_.server->last();
     constexpr lsn nothing{std::numeric_limits<std::uint64_t>::max()};
-    if (seen.archive_mode != "on" || node_.cluster.state() == nullptr) return nothing;
+    if (!seen.archive_mode_is("on") || node_.cluster.state() == nullptr) return nothing;
     const archive_record& record = store_.now();
     const api::archive_ledger& ledger = record.ledger;
     postgres::segment_number first = store_.saved().own.begin;
@@ -198,7 +201,7 @@ lsn archive_monitor::keep_wal_from() const {
 
 bool archive_monitor::keeps_backlog() const {
     const postgres::observation& seen = node_.server->last();
-    if (seen.archive_mode == "always") return true;
+    if (seen.archive_mode_is("always")) return true;
     const api::segment_range own = store_.saved().own;
     if (own.timeline != seen.timeline || seen.wal_segment_size == 0 ||
         node_.cluster.state() == nullptr)
@@ -215,7 +218,7 @@ bool archive_monitor::keeps_backlog() const {
 // Only restore_command can tell whether a command that outlived its archiver has succeeded.
 std::optional<duration> archive_monitor::leaves_backlog() const {
     if (!keeps_backlog()) return std::nullopt;
-    return node_.server->last().restore_command.empty() ? last_command_patience : duration::zero();
+    return !node_.server->last().has_restore_command() ? last_command_patience : duration::zero();
 }
 
 task<void> archive_monitor::load() {
@@ -277,7 +280,8 @@ void archive_monitor::note_waiting(const std::vector<std::string>& files,
     ledger.waiting = own;
     // pg_stat_archiver names only the last file, which may be a history file or an older segment.
     // A backup label is named after a segment.
-    const std::string last = std::filesystem::path(keeper_.archiver().facts().archived).stem().stem();
+    const std::string last =
+        std::filesystem::path(keeper_.archiver().facts().archived).stem().stem();
     for (const std::string& name : {archived, last})
         if (postgres::parse_segment_name(name, size) &&
             postgres::timeline_of_file(name) == own.timeline)
@@ -292,7 +296,7 @@ void archive_monitor::note_doubt(api::segment_range before, postgres::segment_nu
     const api::segment_range doubted =
         doubt_.see(before, ledger.waiting, current, keeper_.archiver().facts().failures,
                    !facts_.stuck_on.empty(), platform::boot_now());
-    const bool can_verify = !node_.server->last().restore_command.empty() || keeper_.is_readable();
+    const bool can_verify = node_.server->last().has_restore_command() || keeper_.is_readable();
     if (can_verify && why_no_backup().empty()) add_segments(ledger.unverified, doubted);
 }
 
@@ -320,9 +324,9 @@ task<archiving_facts> archive_monitor::survey() {
     const std::uint64_t size = seen.wal_segment_size;
     const bool archives =
         seen.postmaster != 0 &&
-        (seen.archive_mode == "always" || (seen.archive_mode == "on" && !seen.in_recovery));
+        (seen.archive_mode_is("always") || (seen.archive_mode_is("on") && !seen.in_recovery));
     if (!archives) facts_ = {};
-    if (loaded_ && size != 0 && (seen.archive_mode == "on" || seen.archive_mode == "always")) {
+    if (loaded_ && size != 0 && seen.has_archiving()) {
         const api::segment_range before = store_.now().ledger.waiting;
         if (!keeps_ledger()) co_await store_.advance_own();
         if (!keeps_ledger() && keeper_.archiver().serves_writes()) co_await take_over();
@@ -338,9 +342,10 @@ task<archiving_facts> archive_monitor::survey() {
         if (!backlog || node_.server->last().wal_segment_size != size) co_return facts_;
         const std::vector<std::string>& files = backlog->waiting;
         note_waiting(files, backlog->archived, current);
-        progress_.see(!files.empty(),
-                      fmt::format("{} {}", store_.now().own.begin, keeper_.archiver().facts().archived),
-                      platform::boot_now());
+        progress_.see(
+            !files.empty(),
+            fmt::format("{} {}", store_.now().own.begin, keeper_.archiver().facts().archived),
+            platform::boot_now());
         facts_ = {files.size()};
         const bool waits = std::ranges::count(files, keeper_.archiver().facts().failed_on) > 0;
         if (waits) failed_at_ = platform::boot_now();
@@ -361,16 +366,17 @@ task<archiving_facts> archive_monitor::survey() {
 task<void> archive_monitor::report_health() {
     std::vector<diagnostic> problems;
     if (const auto foreign = foreign_branch())
-        problems.push_back({foreign->text, foreign->hint, "archive"});
+        problems.push_back({foreign->text, foreign->hint, cause_id::archive});
     if (const auto gap = keeps_ledger() ? gaps_->verdict() : std::nullopt;
         gap && gap->answer == archive_verdict::no)
-        problems.push_back({gap->text, gap->hint, "archive contents"});
+        problems.push_back({gap->text, gap->hint, cause_id::archive_contents});
     node_.events.health.set("archive path", std::move(problems));
     if (facts_.stuck_on.empty()) co_return node_.events.health.clear(wal_archiving);
-    error failure{errc::postgres,
-                  fmt::format("archive_command is failing{} on {}",
-                              facts_.stuck_on == keeper_.archiver().facts().failed_on ? "" : " or hanging",
-                              facts_.stuck_on)};
+    error failure{
+        errc::postgres,
+        fmt::format("archive_command is failing{} on {}",
+                    facts_.stuck_on == keeper_.archiver().facts().failed_on ? "" : " or hanging",
+                    facts_.stuck_on)};
     postgres::local_server& server = node_.server->instance();
     const auto logged = co_await server.log_reading().run(
         async::job(archiver_message, server.settings()), look_limit);

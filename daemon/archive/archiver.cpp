@@ -115,7 +115,8 @@ task<archived_copy> local_archiver::compare(std::string name) {
 
 // Up to version 13 the server keeps the value of its last start.
 task<std::string> local_archiver::restore_command() {
-    const std::string command = local_.last().restore_command;
+    const auto& running = local_.last().parameters;
+    const std::string command = running ? running->restore_command : "";  // empty: nothing is run
     if (local_.last().server_version >= 140000) co_return command;
     const auto configured = co_await server_.read_disk(
         async::job(postgres::configured_restore_command, server_.settings().data_directory),

@@ -1,5 +1,5 @@
-// PostgreSQL's archiver as repld sees it: its settings and statistics, the status files that tell it
-// what to archive, and the archive's copy of a file.
+// PostgreSQL's archiver as repld sees it: its settings and statistics, the status files that tell
+// it what to archive, and the archive's copy of a file.
 #pragma once
 
 #include <cstdint>

@@ -65,10 +65,13 @@ task<std::string> leftover_wal::finish(boot_time deadline, duration renewal) {
     co_await archive_leftovers(deadline, renewal);
     co_await store_.advance_own();
     auto left = co_await server_.read_disk(
-        async::job(postgres::waiting_for_archiver, server_.settings().data_directory), archive_look_limit);
+        async::job(postgres::waiting_for_archiver, server_.settings().data_directory),
+        archive_look_limit);
     if (left) std::erase_if(*left, [this](const auto& name) { return withheld_.contains(name); });
-    if (!left || left->empty() || archiver_.facts().mode.empty() || archiver_.facts().mode == "off") co_return "";
-    archiver_.say(severity::warning, "not_archived",
+    if (!left || left->empty() || archiver_.facts().mode.empty() || archiver_.facts().mode == "off")
+        co_return "";
+    archiver_.say(
+        severity::warning, "not_archived",
         fmt::format("could not archive {} before changing the data directory; after a rewind, "
                     "archiving is retried for all but the diverged WAL",
                     in_list(*left)));
@@ -99,7 +102,8 @@ task<duration> leftover_wal::archive_leftovers(boot_time deadline, duration rene
     const boot_time latest = deadline + leftover_renewals * renewal;
     co_await archiver_.give_marks_back();
     auto waiting = co_await server_.read_disk(
-        async::job(postgres::waiting_for_archiver, server_.settings().data_directory), archive_look_limit);
+        async::job(postgres::waiting_for_archiver, server_.settings().data_directory),
+        archive_look_limit);
     if (!waiting || waiting->empty()) co_return archive_pause::seldom;
     co_await archiver_.ask();
     if (archiver_.facts().mode != "on") co_return archive_pause::seldom;
@@ -127,14 +131,15 @@ task<duration> leftover_wal::archive_leftovers(boot_time deadline, duration rene
     }
     if (round.taken().empty()) {
         if (!round.trial().empty()) trials_.refused(round.trial(), platform::boot_now());
-        const duration pause = round.unclear().empty() ? archive_pause::seldom : archive_pause::down;
+        const duration pause =
+            round.unclear().empty() ? archive_pause::seldom : archive_pause::down;
         co_await settle_last(round.unclear(), round.is_undecided(), deadline);
         co_return pause;
     }
     trials_ = {};
     archiver_.say(severity::notice, "archived",
-        fmt::format("archived {} left over from this node's time as primary",
-                    in_list(round.taken())));
+                  fmt::format("archived {} left over from this node's time as primary",
+                              in_list(round.taken())));
     co_await settle_refused(round.passed_over(), deadline);
     co_return archive_pause::soon;
 }
@@ -187,7 +192,8 @@ task<void> leftover_wal::leave_out_foreign(std::vector<std::string>& waiting) {
         if (marked) left_out.push_back(name);
     }
     if (!left_out.empty())
-        archiver_.say(severity::warning, "not_archived",
+        archiver_.say(
+            severity::warning, "not_archived",
             fmt::format("not archiving {}: this server was promoted to that timeline outside repld",
                         in_list(left_out)));
 }
@@ -244,7 +250,7 @@ task<archive_answer> leftover_wal::archive_one(std::string name) {
     const auto copy = co_await archiver_.compare(name);
     if (const auto told = co_await archiver_.keep_if_half(name, copy); !told || !*told)
         archiver_.say(severity::warning, "not_archived",
-            fmt::format(R"(could not archive "{}", which is no longer in pg_wal)", name));
+                      fmt::format(R"(could not archive "{}", which is no longer in pg_wal)", name));
     co_await archiver_.mark(std::move(name), archive_state::done);
     co_return archive_answer::gone;
 }
@@ -253,7 +259,7 @@ task<archive_answer> leftover_wal::archive_one(std::string name) {
 // shown it since, by its history file. The archive's copy tells the rest, unless the archive is
 // down: it may be full, or archive_command stores files in several places.
 task<void> leftover_wal::settle_last(std::vector<std::string> refused, bool undecided,
-                                       boot_time deadline) {
+                                     boot_time deadline) {
     const timeline_id living = local_.last().timeline;
     if (living == 0 || known_ < living) co_return;
     const std::string later = postgres::history_name(living).substr(0, 8);
@@ -265,7 +271,8 @@ task<void> leftover_wal::settle_last(std::vector<std::string> refused, bool unde
         const bool can_settle = !undecided && there != archived_copy::unknown;
         if (can_settle && verdict.certain) co_await settle(name, there);
         if (!can_settle && verdict.news)
-            archiver_.say(severity::warning, "not_archived",
+            archiver_.say(
+                severity::warning, "not_archived",
                 fmt::format("could not archive \"{}\", left over from this node's time as primary. "
                             "If the archive has a file of that name, compare it with the one in "
                             "pg_wal, and keep both if they differ",

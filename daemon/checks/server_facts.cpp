@@ -5,7 +5,6 @@
 #include "api/codec.hpp"
 #include "checks/server_checks.hpp"
 #include "platform/boottime.hpp"
-#include "poolers/pooler.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/datadir/layout.hpp"
@@ -143,35 +142,6 @@ void add_disk_facts(api::server_facts& facts, const std::filesystem::path& data_
     }
 }
 
-task<api::server_facts> collect_instance_facts(const host_service& host, server_service& server) {
-    auto queried = co_await query_server_facts(host.conninfo.own_session(), facts_limit);
-    if (!queried) {
-        const error& why = queried.error();
-        api::server_facts failed;
-        failed.failure =
-            why.detail.empty() ? why.message : fmt::format("{}: {}", why.message, why.detail);
-        failed.hint = explain_login(why).hint;
-        co_return failed;
-    }
-    const archiving_facts archiving = co_await server.survey_archiving();
-    queried->archive_failing = !archiving.stuck_on.empty();
-    if (queried->archive_failing) queried->archive_failed_wal = archiving.stuck_on;
-    queried->archive_path = archiving.verdict;
-    const auto complete = std::make_shared<api::server_facts>(*queried);
-    std::function<result<void>()> job = [complete, data = host.config.postgres->data_directory] {
-        add_disk_facts(*complete, data);
-        return result<void>();
-    };
-    const auto added = co_await server.instance().on_disk(std::move(job), facts_limit);
-    co_return added ? *complete : *queried;
-}
-
-task<api::server_facts> collect_poolers(host_service& host) {
-    api::server_facts facts;
-    facts.poolers = co_await collect_pooler_facts(host);
-    co_return facts;
-}
-
 }  // namespace
 
 std::string file_errors_sql() {
@@ -204,16 +174,27 @@ task<result<api::server_facts>> query_server_facts(std::string conninfo, duratio
     co_return facts;
 }
 
-task<api::server_facts> collect_server_facts(host_service& host, server_service* server) {
-    if (server == nullptr) co_return api::server_facts();
-    std::vector<task<api::server_facts>> parts;
-    parts.push_back(collect_instance_facts(host, *server));
-    parts.push_back(collect_poolers(host));
-    auto found = co_await all_of(std::move(parts));
-    api::server_facts facts = std::move(found.front());
-    facts.poolers = std::move(found.back().poolers);
-    facts.pooler_count = facts.poolers.size();
-    co_return facts;
+task<api::server_facts> collect_instance_facts(const host_service& host, server_service& server) {
+    auto queried = co_await query_server_facts(host.conninfo.own_session(), facts_limit);
+    if (!queried) {
+        const error& why = queried.error();
+        api::server_facts failed;
+        failed.failure =
+            why.detail.empty() ? why.message : fmt::format("{}: {}", why.message, why.detail);
+        failed.hint = explain_login(why).hint;
+        co_return failed;
+    }
+    const archiving_facts archiving = co_await server.survey_archiving();
+    queried->archive_failing = !archiving.stuck_on.empty();
+    if (queried->archive_failing) queried->archive_failed_wal = archiving.stuck_on;
+    queried->archive_path = archiving.verdict;
+    const auto complete = std::make_shared<api::server_facts>(*queried);
+    std::function<result<void>()> job = [complete, data = host.config.postgres->data_directory] {
+        add_disk_facts(*complete, data);
+        return result<void>();
+    };
+    const auto added = co_await server.instance().on_disk(std::move(job), facts_limit);
+    co_return added ? *complete : *queried;
 }
 
 task<std::optional<api::config_facts>> collect_config_facts(const host_service& host) {

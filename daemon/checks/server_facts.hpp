@@ -20,9 +20,9 @@ class server_service;
 [[nodiscard]] task<result<api::server_facts>> query_server_facts(std::string conninfo,
                                                                  duration limit);
 
-// The same with the facts of its disk and its poolers. `server`: null on a witness.
-[[nodiscard]] task<api::server_facts> collect_server_facts(host_service& host,
-                                                           server_service* server);
+// The same with the facts of its disk and its archiver.
+[[nodiscard]] task<api::server_facts> collect_instance_facts(const host_service& host,
+                                                             server_service& server);
 
 // Nothing: the server does not answer. Precondition: this is a data node.
 [[nodiscard]] task<std::optional<api::config_facts>> collect_config_facts(const host_service& host);

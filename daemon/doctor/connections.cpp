@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "async/delay.hpp"
 #include "checks/reach.hpp"
 #include "commands/table.hpp"
 #include "config/endpoint.hpp"
@@ -9,7 +10,6 @@
 #include "security/proofs.hpp"
 #include "services/gather.hpp"
 #include "services/services.hpp"
-#include "async/delay.hpp"
 
 namespace repld {
 

@@ -8,6 +8,7 @@
 
 #include "advice/advice.hpp"
 #include "api/node_status.hpp"
+#include "async/delay.hpp"
 #include "checks/host_facts.hpp"
 #include "checks/server_disks.hpp"
 #include "checks/server_facts.hpp"
@@ -17,6 +18,7 @@
 #include "lost/unsaved_tables.hpp"
 #include "parameters/diff.hpp"
 #include "platform/boottime.hpp"
+#include "poolers/pooled_server.hpp"
 #include "security/proofs.hpp"
 #include "services/gather.hpp"
 #include "services/unprotected.hpp"
@@ -25,7 +27,6 @@
 #include "status/status_reporter.hpp"
 #include "whatif/whatif.hpp"
 #include "whatif/wording.hpp"
-#include "async/delay.hpp"
 
 namespace repld {
 

@@ -12,7 +12,6 @@
 #include "schema/cluster_objects.hpp"
 #include "schema/event_reader.hpp"
 #include "services/event_message.hpp"
-#include "whatif/whatif.hpp"
 
 namespace repld {
 
@@ -25,7 +24,7 @@ constexpr duration history_interval_least = std::chrono::seconds(1);
 constexpr duration clients_first = std::chrono::milliseconds(300);
 // By then the previous primary has handed over its last events, and clients have reconnected.
 constexpr duration reachability_after = std::chrono::seconds(2);
-const activity metadata_writing{"metadata", "write the metadata schema",
+const activity metadata_writing{cause_id::metadata, "write the metadata schema",
                                 "Dashboards and \"replctl cluster event\" are stale until this is "
                                 "fixed. Rewinds and clones also need its database."};
 
@@ -58,13 +57,15 @@ schema::cluster_row describe_cluster_row(const cluster_state& state, const node_
 
 }  // namespace
 
-metadata_keeper::metadata_keeper(const node_services& services, const status_board& board)
+metadata_keeper::metadata_keeper(const node_services& services, const status_board& board,
+                                 loss_verdicts if_lost)
     : cluster_(services.cluster),
       peers_(services.peers),
       events_(services.events),
       host_(services.host),
       server_(services.server),
       board_(board),
+      if_lost_(std::move(if_lost)),
       writer_(options_for(host_.config)) {}
 
 void metadata_keeper::receive(node_id from, const json& body) {
@@ -229,7 +230,7 @@ task<void> metadata_keeper::write() {
         events.pop_front();
     }
     const cluster_settings& settings = cluster_.state()->settings;
-    rows.if_lost = whatif_verdicts(cluster_, peers_);
+    rows.if_lost = if_lost_();
     rows.cluster = describe_cluster_row(*cluster_.state(), peers_.own_status());
     if (settings.history) rows.history_kept = settings.history_retention;
     // A write that a change has caused adds no row to the series.

@@ -5,15 +5,18 @@
 
 #include "events/reachability.hpp"
 #include "schema/metadata_writer.hpp"
+#include "services/scheduler.hpp"
 #include "services/services.hpp"
 #include "status/status_board.hpp"
-#include "services/scheduler.hpp"
 
 namespace repld {
 
 class metadata_keeper {
 public:
-    metadata_keeper(const node_services& services, const status_board& board);
+    // The column if_lost of each member.
+    using loss_verdicts = std::function<std::map<node_id, std::string>()>;
+    metadata_keeper(const node_services& services, const status_board& board,
+                    loss_verdicts if_lost);
     void add_jobs(scheduler& jobs);
     void soon() { job_.wake(); }
     // To the leader, if it can write them. Only a data node does this by itself.
@@ -40,6 +43,7 @@ private:
     host_service& host_;
     server_service* server_;
     const status_board& board_;
+    loss_verdicts if_lost_;
     schema::metadata_writer writer_;
     scheduler::handle job_;
     bool led_ = false;  // and was writable, in the last run

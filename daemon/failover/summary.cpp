@@ -180,8 +180,8 @@ task<void> failover_summaries::time_outage() {
                          "commits_resumed",
                          fmt::format("commits are acknowledged again after {} {:.1f} s; the "
                                      "primary changed from \"{}\" in a {}",
-                                     stopped_at || won.last_heard ? "about" : "at least",
-                                     outage, from, is_planned ? "switchover" : "failover"),
+                                     stopped_at || won.last_heard ? "about" : "at least", outage,
+                                     from, is_planned ? "switchover" : "failover"),
                          {{"from", from}, {"seconds", fmt::format("{:.1f}", outage)}}});
 }
 

@@ -5,8 +5,8 @@
 #include <optional>
 
 #include "api/failover.hpp"
-#include "services/services.hpp"
 #include "services/scheduler.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 
@@ -46,9 +46,9 @@ private:
     std::optional<own_failover> own_;  // until its outage has ended
     std::optional<api::failover_summary> last_;
     boot_time promoted_at_{};
-    timeline_id timed_ = 0;  // of the last promotion whose outage was timed
+    timeline_id timed_ = 0;                    // of the last promotion whose outage was timed
     std::optional<boot_time> stopping_since_;  // of the old primary, in a switchover
-    timeline_id recorded_ = 0;     // of this node's last election that was looked at
+    timeline_id recorded_ = 0;                 // of this node's last election that was looked at
     timeline_id fetched_ = 0;      // the cluster's, when the other nodes were last asked
     bool commits_waited_ = false;  // at that time
     std::pair<timeline_id, double> commit_outage_{};  // after this node's last failover, in seconds

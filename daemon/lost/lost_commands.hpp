@@ -3,8 +3,8 @@
 #pragma once
 
 #include "commands/table.hpp"
-#include "services/services.hpp"
 #include "services/scheduler.hpp"
+#include "services/services.hpp"
 
 namespace repld::lost {
 

@@ -21,9 +21,7 @@ struct host_maintenance {
     }
 
     void add_jobs(scheduler& jobs) {
-        jobs.add({.name = "paused primary restart",
-                  .runs_in = situation::any,
-                  .run = [this] { return paused_primary.run(); }});
+        jobs.add_once("paused primary restart", [this] { return paused_primary.run(); });
         binary.add_jobs(jobs);
     }
 

@@ -17,7 +17,7 @@ namespace {
 
 constexpr duration binary_check_interval = std::chrono::seconds(2);
 constexpr duration refused_restart_delay = std::chrono::minutes(1);
-constexpr const char* binary_check = "binary";
+constexpr cause_id binary_check = cause_id::binary;
 
 diagnostic replaced_binary_problem(const maintenance_context& node, const std::string& refusal) {
     diagnostic problem{
@@ -30,7 +30,6 @@ diagnostic replaced_binary_problem(const maintenance_context& node, const std::s
         problem.text = fmt::format("{}, and could not be restarted: {}", problem.text, refusal);
     return problem;
 }
-
 
 // With the checks of an operator's restart, such as for errors in the configuration.
 task<result<void>> restart_by_command(const command_table& commands, std::string by, bool force) {
@@ -127,7 +126,7 @@ void replaced_binary_watch::report() {
     if (replaced_) problems.push_back(replaced_binary_problem(node_, refusal_));
     if (replaced_ && !reported) node_.events.log.warning(problems.front().text);
     if (replaced_ && !reported) restart_job_.wake();
-    if (replaced_ || reported) node_.events.health.set(binary_check, std::move(problems));
+    if (replaced_ || reported) node_.events.health.set("binary", std::move(problems));
 }
 
 task<void> replaced_binary_watch::restart() {

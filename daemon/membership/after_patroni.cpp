@@ -147,7 +147,7 @@ task<void> report_patroni_slots(import_context ctx, std::shared_ptr<bool> has_fo
         found.push_back({.text = fmt::format("unused replication slots of Patroni retain WAL: {}",
                                              fmt::join(slots, ", ")),
                          .hint = R"(Run "replctl import patroni --finish".)",
-                         .check = "slots"});
+                         .check = cause_id::slots});
     ctx.events.health.set("patroni", std::move(found));
     *has_found = traces.has_value();
 }
@@ -170,7 +170,7 @@ void add_patroni_slots_job(scheduler& jobs, const import_context& ctx) {
     const auto found = std::make_shared<bool>();
     jobs.add({.name = "Patroni slots",
               .runs_in = situation::non_member,
-.interval = [found] { return patroni_watch_interval / (*found ? 10 : 1); },
+              .interval = [found] { return patroni_watch_interval / (*found ? 10 : 1); },
               .run = std::bind_front(report_patroni_slots, ctx, found)});
 }
 

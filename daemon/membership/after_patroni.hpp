@@ -2,8 +2,8 @@
 #pragma once
 
 #include "commands/table.hpp"
-#include "services/services.hpp"
 #include "services/scheduler.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 

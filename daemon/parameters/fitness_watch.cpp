@@ -39,11 +39,11 @@ std::filesystem::path fitness_watch::file() const {
 
 void fitness_watch::add_jobs(scheduler& jobs) {
     job_ = jobs.add({.name = "fitness",
-              .interval = every(stamp_interval),
-              .runs_at_start = false,
-              .prepare = [this] { return load(); },
-              .run = [this] { return round(); },
-              .otherwise = [this] { return follow_role(); }});
+                     .interval = every(stamp_interval),
+                     .runs_at_start = false,
+                     .prepare = [this] { return load(); },
+                     .run = [this] { return round(); },
+                     .otherwise = [this] { return follow_role(); }});
 }
 
 task<void> fitness_watch::load() {
@@ -208,7 +208,7 @@ std::vector<diagnostic> fitness_watch::problems() const {
              fmt::format("{} If that is intended, add the name to postgres.accept_differences in "
                          "its repld.yaml, and reload repld there.",
                          g.needs_restart ? R"(See "replctl cluster diff".)" : g.hint),
-             "fitness"});
+             cause_id::fitness});
         if (g.needs_restart)
             all.back().action = api::propose("cluster restart --pending", "Otherwise");
     }

@@ -9,8 +9,8 @@
 
 #include "api/parameters.hpp"
 #include "core/fitness.hpp"
-#include "services/services.hpp"
 #include "services/scheduler.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 

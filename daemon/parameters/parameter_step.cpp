@@ -4,13 +4,13 @@
 
 #include <algorithm>
 
+#include "async/delay.hpp"
 #include "checks/next_start.hpp"
 #include "checks/parameter_values.hpp"
 #include "parameters/parameter_policy.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/gate/gate_setting.hpp"
 #include "postgres/server/server_reload_errors.hpp"
-#include "async/delay.hpp"
 
 namespace repld {
 

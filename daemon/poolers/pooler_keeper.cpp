@@ -42,13 +42,13 @@ std::string route_of(const config::pooler_section& how) {
 }
 
 activity routing_of(const pooler& which) {
-    return {"pooler", fmt::format("route {} to the primary", which.name()),
+    return {cause_id::pooler, fmt::format("route {} to the primary", which.name()),
             "Check poolers.console and poolers.route_command in repld.yaml, and the PgBouncer log.",
             true};
 }
 
 activity resuming_of(const pooler& which) {
-    return {"pooler", fmt::format("resume {}", which.name()),
+    return {cause_id::pooler, fmt::format("resume {}", which.name()),
             "Its clients are waiting. Run RESUME for each paused database on its console.", true};
 }
 
@@ -119,10 +119,11 @@ api::no_fields pooler_keeper::end_restart() {
 void pooler_keeper::add_jobs(scheduler& jobs) {
     for (std::size_t i = 0; i < poolers_.size(); ++i) {
         const auto answers = std::make_shared<bool>();
-        jobs.add({.name = fmt::format("pooler probe {}", i + 1),
-                  .runs_in = situation::any,
-                  .interval = [answers] { return *answers ? probe_interval : failed_probe_interval; },
-                  .run = std::bind_front(&pooler_keeper::probe, this, poolers_[i].how(), answers)});
+        jobs.add(
+            {.name = fmt::format("pooler probe {}", i + 1),
+             .runs_in = situation::any,
+             .interval = [answers] { return *answers ? probe_interval : failed_probe_interval; },
+             .run = std::bind_front(&pooler_keeper::probe, this, poolers_[i].how(), answers)});
     }
     const auto interval = [this] {
         if (record_) return held_interval;
@@ -141,7 +142,8 @@ task<void> pooler_keeper::check_if_free() {
 }
 
 task<void> pooler_keeper::probe(config::pooler_section how, std::shared_ptr<bool> answers) {
-    const activity probing{"pooler", fmt::format("connect to the console of {}", pooler_name(how)),
+    const activity probing{cause_id::pooler,
+                           fmt::format("connect to the console of {}", pooler_name(how)),
                            "While the pooler is down, its clients cannot connect. Run \"systemctl "
                            "start pgbouncer\" on that node, or correct "
                            "poolers.console in repld.yaml."};

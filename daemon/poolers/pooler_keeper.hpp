@@ -11,8 +11,8 @@
 #include "commands/table.hpp"
 #include "poolers/pooler.hpp"
 #include "poolers/pooler_record.hpp"
-#include "services/services.hpp"
 #include "services/scheduler.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 

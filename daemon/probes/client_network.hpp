@@ -9,8 +9,8 @@
 #include "api/addresses.hpp"
 #include "commands/table.hpp"
 #include "postgres/clone/clone_network.hpp"
-#include "services/services.hpp"
 #include "services/scheduler.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 

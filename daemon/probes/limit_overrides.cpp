@@ -8,7 +8,7 @@ namespace {
 
 constexpr duration override_interval = std::chrono::seconds(3);
 const activity override_removal{
-    "settings", "remove repld's override of a limit from postgresql.auto.conf",
+    cause_id::settings, "remove repld's override of a limit from postgresql.auto.conf",
     "Use ALTER SYSTEM RESET for the entries there whose value begins with \"+\"."};
 
 task<void> drop_overrides(server_service& server, health_monitor& health) {
@@ -25,7 +25,7 @@ task<void> drop_overrides(server_service& server, health_monitor& health) {
 void add_limit_overrides_job(scheduler& jobs, server_service& server, health_monitor& health) {
     jobs.add({.name = "limit overrides",
               .runs_in = situation::non_member,
-.interval = every(override_interval),
+              .interval = every(override_interval),
               .runs_at_start = false,
               .run = [&server, &health] { return drop_overrides(server, health); }});
 }

@@ -4,8 +4,8 @@
 
 #include "services/health.hpp"
 #include "services/host.hpp"
-#include "services/server.hpp"
 #include "services/scheduler.hpp"
+#include "services/server.hpp"
 
 namespace repld {
 

@@ -8,8 +8,8 @@
 
 #include "checks/reach.hpp"
 #include "security/secret_changes.hpp"
-#include "services/services.hpp"
 #include "services/scheduler.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 

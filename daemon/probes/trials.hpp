@@ -6,8 +6,8 @@
 #include <map>
 #include <set>
 
-#include "services/services.hpp"
 #include "services/scheduler.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 

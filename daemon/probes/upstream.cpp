@@ -9,7 +9,7 @@ namespace {
 
 constexpr duration upstream_limit = std::chrono::seconds(2);
 const activity upstream_queries{
-    "upstream", "query the upstream server",
+    cause_id::upstream, "query the upstream server",
     "Run \"replctl doctor\" to test the connections between the nodes."};
 
 }  // namespace
@@ -31,7 +31,7 @@ void upstream_probe::forget_failure() {
 task<void> upstream_probe::check_needed_wal(postgres::connection& upstream, node_id id) {
     const postgres::observation seen = server_->last();
     const bool reads_archive =
-        !seen.restore_command.empty() &&
+        !seen.lacks_restore_command() &&
         (!cluster_.is_member() ||
          cluster_.state()->tainted < std::max<timeline_id>(seen.timeline, 1));
     if (seen.core.streaming || !seen.wal_end.valid() || reads_archive || seen.wal_segment_size == 0)
@@ -50,11 +50,13 @@ task<void> upstream_probe::ask(postgres::connection& upstream, node_id id) {
 }
 
 void upstream_probe::add_jobs(scheduler& jobs) {
-    job_ = jobs.add({.name = "upstream probe",
-                     .runs_in = situation::any,
-                     .interval = [this] { return std::max<duration>(cluster_.interval(), std::chrono::seconds(1)); },
-                     .never_late = true,
-                     .run = [this] { return probe(); }});
+    job_ = jobs.add(
+        {.name = "upstream probe",
+         .runs_in = situation::any,
+         .interval =
+             [this] { return std::max<duration>(cluster_.interval(), std::chrono::seconds(1)); },
+         .never_late = true,
+         .run = [this] { return probe(); }});
 }
 
 task<void> upstream_probe::probe() {
@@ -82,8 +84,8 @@ task<void> upstream_probe::probe() {
             // clone.
             if (!opened && opened.error().kind == error_kind::too_many_connections &&
                 !server_->last().core.streaming) {
-                const auto brief = co_await postgres::open_source(
-                    host_.conninfo.upstream(upstream), upstream_limit);
+                const auto brief = co_await postgres::open_source(host_.conninfo.upstream(upstream),
+                                                                  upstream_limit);
                 if (brief) co_await check_needed_wal(**brief, upstream);
             }
         }

@@ -5,9 +5,9 @@
 #include <functional>
 
 #include "postgres/client/connection.hpp"
+#include "services/scheduler.hpp"
 #include "services/services.hpp"
 #include "slots/foreign_slots.hpp"
-#include "services/scheduler.hpp"
 
 namespace repld {
 

@@ -169,9 +169,9 @@ task<void> file_watch::check() {
     const auto all = all_();
     for (const diagnostic& t : all)
         if (std::find(logged_.begin(), logged_.end(), t) == logged_.end())
-            here_.log.error(
-                is_of_files(t) ? fmt::format("{}; continuing with the last valid files", t.text)
-                               : t.text);
+            here_.log.error(is_of_files(t)
+                                ? fmt::format("{}; continuing with the last valid files", t.text)
+                                : t.text);
     logged_ = all;
     // A reload may have applied the corrected file already.
     if (mended && found->config && found->config->text != here_.config.text) {

@@ -27,8 +27,7 @@ std::optional<std::pair<dev_t, ino_t>> folder_at(const std::filesystem::path& pa
 }  // namespace
 
 listener::listener(local_node& here, net::request_handler answer)
-    : here_(here),
-      control_(here.loop.get_executor(), std::move(answer), log_sink_of(here.log)) {}
+    : here_(here), control_(here.loop.get_executor(), std::move(answer), log_sink_of(here.log)) {}
 
 void listener::stop() {
     control_.stop();

@@ -24,10 +24,10 @@
 #include "services/join_state.hpp"
 #include "services/leader_absence.hpp"
 #include "services/operation_lock.hpp"
+#include "services/scheduler.hpp"
 #include "services/task_health.hpp"
 #include "shared_process.hpp"
 #include "status/status_board.hpp"
-#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -60,11 +60,8 @@ struct node_hooks {
     std::function<void(const node_view& now)> core_changed;
     std::function<void(node_id from, const json&)> on_message;
     std::function<void(node_id to)> on_link;
-    // Data nodes whose server refused this one as a standby.
-    std::function<node_set()> cannot_follow;
-    std::function<unsigned()> slot_readiness;
     // Adds what the features know about the server.
-    std::function<void(server_observation&)> complete_observation;
+    std::function<void(server_observation&)> add_feature_facts;
     std::function<postgres::slots_to_load()> slots_to_load;
     borrowed_step prepare_promotion;
     // Behind the poolers of all nodes, until a switchover is over.

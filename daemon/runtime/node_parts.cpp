@@ -7,6 +7,7 @@
 #include "events/event_commands.hpp"
 #include "failover/explain.hpp"
 #include "failover/promotion.hpp"
+#include "halt_point.hpp"
 #include "lost/lost_commands.hpp"
 #include "membership/after_patroni.hpp"
 #include "membership/attributes.hpp"
@@ -32,7 +33,6 @@
 #include "security/secret_commands.hpp"
 #include "status/http.hpp"
 #include "whatif/whatif.hpp"
-#include "halt_point.hpp"
 
 namespace repld {
 
@@ -160,15 +160,13 @@ void node_parts::add_cluster_commands() {
 node_parts::~node_parts() = default;
 
 void node_parts::add_jobs() {
-    const auto once = [this](const char* name, std::function<task<void>()> work) {
-        jobs.add({.name = name, .runs_in = situation::any, .run = std::move(work)});
-    };
     statuses.add_jobs(jobs);
     files.add_jobs(jobs);
     listening.add_jobs(jobs);
     login.add_jobs(jobs);
     http.add_jobs(jobs);
     if (!server) return;
+    server->add_jobs(jobs);
     archive->add_jobs(jobs);
     archiving->add_jobs(jobs);
     jobs.add({.name = "link refusals",
@@ -188,16 +186,16 @@ void node_parts::add_jobs() {
     clients.add_jobs(jobs);
     add_limit_overrides_job(jobs, *services.server, health);
     own_poolers.add_jobs(jobs);
-    once("pooler release", [this] { return poolers.release_at_start(); });
+    jobs.add_once("pooler release", [this] { return poolers.release_at_start(); });
     maintenance->add_jobs(jobs);
     inquiry.add_jobs(jobs);
     upgrade.add_jobs(jobs);
     after_upgrade.add_jobs(jobs);
-    once("restore recovery", [this] { return resume_restore_at_start(restores); });
-    once("restart recovery", [this] { return resume_rolling_restart(switching); });
+    jobs.add_once("restore recovery", [this] { return resume_restore_at_start(restores); });
+    jobs.add_once("restart recovery", [this] { return resume_rolling_restart(switching); });
     late_pauses.add_jobs(jobs);
     other_server.add_jobs(jobs);
-    once("trial upgrade cleanup", [this] { return trial.sweep(); });
+    jobs.add_once("trial upgrade cleanup", [this] { return trial.sweep(); });
 }
 
 void node_parts::start_jobs() {
@@ -229,13 +227,16 @@ std::vector<diagnostic> node_parts::host_troubles() const {
     if (!login.trouble().text.empty()) all.push_back(login.trouble());
     if (server && !server->login().text.empty())
         all.push_back({fmt::format("repld cannot log in to PostgreSQL: {}", server->login().text),
-                       server->login().hint, "", server->login().cause});
+                       server->login().hint,
+                       {},
+                       server->login().cause});
     if (!login.entry_trouble().empty())
         all.push_back({login.entry_trouble(), "Check repld.yaml on that node."});
     if (!core.core().view().state_written)
         all.push_back(
             {fmt::format("cannot write the state directory \"{}\"", config.paths.state.string()),
-             "This node does not vote until the directory is writable.", "state directory"});
+             "This node does not vote until the directory is writable.",
+             cause_id::state_directory});
     if (core.state_disk_is_full())
         all.push_back({fmt::format("No space left on the file system of the state directory "
                                    "\"{}\"; repld is using its reserved space",

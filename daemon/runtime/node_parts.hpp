@@ -40,6 +40,7 @@
 #include "status/server_inquiry.hpp"
 #include "status/status_exchange.hpp"
 #include "status/status_reporter.hpp"
+#include "whatif/whatif.hpp"
 
 namespace repld {
 
@@ -74,7 +75,8 @@ public:
     slot_keeper slots{services};
     upstream_probe upstream{services, foreign_slots,
                             [this](node_id of) { server->needs_lost_wal(of); }};
-    metadata_keeper metadata{services, board};
+    metadata_keeper metadata{services, board,
+                             [this] { return whatif_verdicts(services.cluster, services.peers); }};
     failover_summaries failovers{services};
     asked_switchovers asked;
     follow_trials trials{services};

@@ -21,8 +21,8 @@ constexpr duration publish_before_task_limit = std::chrono::milliseconds(200);
 constexpr duration hold_after_start = std::chrono::seconds(3);
 constexpr duration gate_retry_interval = std::chrono::seconds(2);
 
-const activity gate_state_written{"archive", "write the state of the archive gate"};
-const activity gate_installed{"archive", "put the archive gate into restore_command"};
+const activity gate_state_written{cause_id::archive, "write the state of the archive gate"};
+const activity gate_installed{cause_id::archive, "put the archive gate into restore_command"};
 
 std::string why_unprotected(postgres::gate_obstacle obstacle, const std::string& program) {
     switch (obstacle) {
@@ -51,7 +51,7 @@ bool runs_command_directly(pid_t postmaster) {
 }  // namespace
 
 bool archive_gate::needs_restart() const {
-    if (obstacle_ == postgres::gate_obstacle::needs_restart && !last_.gated) return true;
+    if (obstacle_ == postgres::gate_obstacle::needs_restart && !last_.is_gated()) return true;
     return last_.unprotected.empty() && runs_command_directly(last_.postmaster);
 }
 
@@ -60,8 +60,20 @@ void archive_gate::start() {
     led_at_ = gated_at_ = platform::boot_now();
     held_until_ = led_at_ + hold_after_start;
     promised_ = context_.cluster.durable().promise.to;
-    context_.host.spawn(keep_state());
-    context_.host.spawn(keep_setting());
+}
+
+void archive_gate::add_jobs(scheduler& jobs) {
+    jobs.add({.name = "archive gate state",
+              .runs_in = situation::any,
+              .interval = every(std::chrono::seconds(1)),
+              .follows_changes = true,
+              .never_late = true,
+              .run = [this] { return publish(postgres::file_limit); }});
+    jobs.add({.name = "archive gate setting",
+              .runs_in = all_but(situation::upgrade | situation::server_task),
+              .trigger = [this] { return needs_setting(); },
+              .runs_at_start = false,
+              .run = [this] { return keep_setting(); }});
 }
 
 // An election that fails must not keep the archive from a standby that needs it.
@@ -117,13 +129,6 @@ task<void> archive_gate::publish(duration limit) {
     if (written) published_.emplace(wanted);
 }
 
-task<void> archive_gate::keep_state() {
-    while (!context_.host.stopped()) {
-        co_await publish(postgres::file_limit);
-        co_await context_.cluster.changes.next(boot_time::max());
-    }
-}
-
 task<void> archive_gate::prepare(const server_task& what) {
     // In asynchronous mode, archived WAL makes a better candidate until this node has voted.
     const cluster_state* const state = context_.cluster.state();
@@ -161,35 +166,39 @@ task<std::shared_ptr<void>> archive_gate::begin_promotion(postgres::promotion_fa
     co_return promotion;
 }
 
+archive_gate::setting_basis archive_gate::current_basis() const {
+    const cluster_state* const state = context_.cluster.state();
+    return {last_.postmaster, last_.loaded_at, last_.in_recovery,
+            context_.cluster.is_member() && !(state->paused && state->paused->dissolves)};
+}
+
+bool archive_gate::needs_setting() const {
+    if (last_.postmaster == 0 || last_.loaded_at.empty() || last_.core.restores ||
+        !last_.has_restore_command())
+        return false;
+    const setting_basis now = current_basis();
+    return now != kept_ && (now.wanted || last_.is_gated());
+}
+
 task<void> archive_gate::keep_setting() {
-    std::tuple<pid_t, std::string, bool, bool> kept{};
-    while (!context_.host.stopped()) {
-        co_await context_.cluster.changes.next(boot_time::max());
-        const cluster_state* const state = context_.cluster.state();
-        const bool wanted =
-            context_.cluster.is_member() && !(state->paused && state->paused->dissolves);
-        const std::tuple now{last_.postmaster, last_.loaded_at, last_.in_recovery, wanted};
-        if (now == kept || last_.postmaster == 0 || last_.loaded_at.empty() || tasks_.is_busy() ||
-            context_.operation_owns_server() || last_.core.restores || (!wanted && !last_.gated) ||
-            last_.restore_command.empty())
-            continue;
-        const auto found = co_await server_.keep_gate(wanted, last_);
-        obstacle_ = found.value_or(obstacle_);
-        if (found && *found != postgres::gate_obstacle::no_program)
-            kept = now;
-        else
-            co_await async::delay(gate_retry_interval);
-        // The end of a server is reported elsewhere.
-        if (last_.postmaster == std::get<pid_t>(now) && !last_.loaded_at.empty())
-            context_.events.health.report(gate_installed, found);
-    }
+    if (!needs_setting()) co_return;
+    const setting_basis now = current_basis();
+    const auto found = co_await server_.keep_gate(now.wanted, last_);
+    obstacle_ = found.value_or(obstacle_);
+    if (found && *found != postgres::gate_obstacle::no_program)
+        kept_ = now;
+    else
+        co_await async::delay(gate_retry_interval);
+    // The end of a server is reported elsewhere.
+    if (last_.postmaster == now.postmaster && !last_.loaded_at.empty())
+        context_.events.health.report(gate_installed, found);
 }
 
 void archive_gate::describe(postgres::observation& seen) {
-    const bool lacks_gate = !seen.restore_command.empty() && !seen.gated && seen.in_recovery;
+    const bool lacks_gate = seen.has_restore_command() && !seen.is_gated() && seen.in_recovery;
     if (!lacks_gate) gated_at_ = platform::boot_now();
-    const bool restarted = obstacle_ == postgres::gate_obstacle::needs_restart && seen.gated;
-    if (seen.restore_command.empty() || restarted) return;
+    const bool restarted = obstacle_ == postgres::gate_obstacle::needs_restart && seen.is_gated();
+    if (!seen.has_restore_command() || restarted) return;
     seen.unprotected = why_unprotected(obstacle_, server_.settings().gate_program.string());
     if (seen.unprotected.empty() && platform::boot_now() > gated_at_ + health_monitor::grace)
         seen.unprotected = "PostgreSQL has not loaded the restore_command with the archive gate";

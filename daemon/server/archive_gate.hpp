@@ -9,6 +9,7 @@
 #include "postgres/gate/gate_decision.hpp"
 #include "server/server_context.hpp"
 #include "server/task_lane.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
@@ -19,6 +20,7 @@ public:
                  const postgres::observation& last, const task_lane& tasks)
         : server_(server), context_(context), last_(last), tasks_(tasks) {}
 
+    void add_jobs(scheduler& jobs);
     void start();
     // Before a task: the gate then knows all that the core knew when it chose the task.
     task<void> prepare(const server_task& what);
@@ -35,7 +37,16 @@ public:
 private:
     [[nodiscard]] std::optional<postgres::gate_state> wanted_state();
     task<void> publish(duration limit);
-    task<void> keep_state();
+    struct setting_basis {
+        pid_t postmaster = 0;
+        std::string loaded_at{};
+        bool in_recovery = false;
+        bool wanted = false;
+        bool operator==(const setting_basis&) const = default;
+    };
+
+    [[nodiscard]] setting_basis current_basis() const;
+    [[nodiscard]] bool needs_setting() const;
     task<void> keep_setting();
     void hold();
 
@@ -54,6 +65,7 @@ private:
     boot_time gated_at_{};  // when recovery last had the gate, or did not need it
     std::weak_ptr<postgres::gate_state> promotion_{};
     postgres::gate_obstacle obstacle_ = postgres::gate_obstacle::none;
+    setting_basis kept_{};  // for which the setting was last kept
 };
 
 }  // namespace repld

@@ -41,40 +41,46 @@ diagnostic explain_login(const error& e) {
     std::string text = logging::redact(e.detail.empty() ? e.message : e.detail);
     for (char& c : text)
         if (c == '\n') c = ' ';
-    return {std::move(text), login_remedy(e), "", e.kind};
+    return {std::move(text), login_remedy(e), {}, e.kind};
 }
 
-void login_probe::stop() {
-    stopped_ = true;
-    timer_.cancel();
+error why_unreadable(const postgres::observation& seen) {
+    if (!seen.login_failure)
+        return {errc::refused, "could not read the parameters of PostgreSQL", seen.core.reason};
+    const diagnostic login = explain_login(*seen.login_failure);
+    return {errc::refused, "repld cannot log in to PostgreSQL on this host", login.text, login.hint,
+            login.cause};
 }
 
-task<void> login_probe::run() {
-    bool failed_before = false;
-    while (!stopped_) {
-        const moment before = now_();
-        // Not as one expression: g++ 12 destroys the result of a co_await in a condition twice.
-        result<void> in;
-        if (before.up) in = co_await server_.check_login(login_limit);
-        const moment after = now_();
-        // The result is void if the server was stopped or started meanwhile.
-        const bool counts =
-            before.changes == after.changes && (in || !postgres::is_not_up(in.error()));
-        const bool fails = before.up && counts && !in;
-        // A single failure does no harm. It is reported if the next login fails too, or if the last
-        // look at the server had no session either.
-        if (after.closed && failed_before)
-            report({"this standby is consistent, but accepts no connections yet",
-                    "It opens once it streams and the primary's transactions with more than 64 "
-                    "subtransactions have ended."});
-        else if (fails && (failed_before || after.by_files))
-            report(explain_login(in.error()));
-        else if (before.up && counts && in)
-            report({});
-        failed_before = fails || after.closed;
-        timer_.expires_after(fails || !before.up || after.closed ? login_again : login_interval);
-        co_await timer_.async_wait(as_result);
-    }
+void login_probe::add_jobs(scheduler& jobs) {
+    job_ = jobs.add({.name = "local login",
+                     .runs_in = situation::any,
+                     .interval = [this] { return pause_; },
+                     .never_late = true,
+                     .run = [this] { return probe(); }});
+}
+
+task<void> login_probe::probe() {
+    const moment before = now_();
+    // Not as one expression: g++ 12 destroys the result of a co_await in a condition twice.
+    result<void> in;
+    if (before.up) in = co_await server_.check_login(login_limit);
+    const moment after = now_();
+    // The result is void if the server was stopped or started meanwhile.
+    const bool counts = before.changes == after.changes && (in || !postgres::is_not_up(in.error()));
+    const bool fails = before.up && counts && !in;
+    // A single failure does no harm. It is reported if the next login fails too, or if the last
+    // look at the server had no session either.
+    if (after.closed && failed_before_)
+        report({"this standby is consistent, but accepts no connections yet",
+                "It opens once it streams and the primary's transactions with more than 64 "
+                "subtransactions have ended."});
+    else if (fails && (failed_before_ || after.by_files))
+        report(explain_login(in.error()));
+    else if (before.up && counts && in)
+        report({});
+    failed_before_ = fails || after.closed;
+    pause_ = fails || !before.up || after.closed ? login_again : login_interval;
 }
 
 void login_probe::report(diagnostic found) {

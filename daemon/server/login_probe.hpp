@@ -9,14 +9,17 @@
 
 #include "async/asio.hpp"
 #include "core/result.hpp"
-#include "postgres/server/server.hpp"
+#include "postgres/server/server_controller.hpp"
 #include "services/events.hpp"
+#include "services/scheduler.hpp"
 
 namespace repld {
 
 // Explains a failed login over the local socket, as the owner of the data directory, unless
 // repld.yaml says otherwise.
 [[nodiscard]] diagnostic explain_login(const error& e);
+// The refusal of a command that needs the parameters which this observation lacks.
+[[nodiscard]] error why_unreadable(const postgres::observation& seen);
 
 class login_probe {
 public:
@@ -29,28 +32,29 @@ public:
     };
 
     // The references outlive this object.
-    login_probe(const asio::any_io_executor& executor, postgres::local_server& server,
-                event_service& events, std::function<moment()> now)
-        : server_(server), events_(events), now_(std::move(now)), timer_(executor) {}
+    login_probe(postgres::server_controller& server, event_service& events,
+                std::function<moment()> now)
+        : server_(server), events_(events), now_(std::move(now)) {}
 
-    task<void> run();
-    void stop();
-    void soon() { timer_.cancel(); }
+    void add_jobs(scheduler& jobs);
+    void soon() { job_.wake(); }
     // Why a new session of repld would be refused now.
     [[nodiscard]] const diagnostic& trouble() const { return trouble_; }
     // The postmaster that trouble() is about.
     [[nodiscard]] pid_t tried_on() const { return tried_on_; }
 
 private:
+    task<void> probe();
     void report(diagnostic found);
 
-    postgres::local_server& server_;
+    postgres::server_controller& server_;
     event_service& events_;
     std::function<moment()> now_;
-    asio::steady_timer timer_;
+    scheduler::handle job_;
     diagnostic trouble_{};
     pid_t tried_on_ = -1;
-    bool stopped_ = false;
+    bool failed_before_ = false;
+    duration pause_{};
 };
 
 }  // namespace repld

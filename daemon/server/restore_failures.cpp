@@ -32,7 +32,7 @@ public:
 
     task<std::vector<diagnostic>> look() {
         const bool recovers = last_.core.state == server_state::starting ||
-                              (last_.core.state == server_state::standby && last_.gated);
+                              (last_.core.state == server_state::standby && last_.is_gated());
         if (recovers) {
             const auto record = co_await server_.read_disk(
                 async::job(postgres::read_fetch_record, server_.settings().data_directory,
@@ -40,7 +40,7 @@ public:
                 look_limit);
             if (record) note(*record);
         }
-        const bool is_set = !last_.restore_command.empty() || last_.loaded_at.empty();
+        const bool is_set = !last_.lacks_restore_command();
         if (!is_set || (!is_broken_ && (!recovers || last_.core.streaming))) failure_ = {};
         if (failure_.name.empty()) co_return std::vector<diagnostic>();
         if (is_broken_ && platform::boot_now() >= recheck_at_) co_await recheck();
@@ -84,9 +84,11 @@ private:
     // A server that streams, or has been promoted, does not run the command again.
     task<void> recheck() {
         const std::filesystem::path copy = context_.host.config.paths.state / "rechecked-copy";
-        if (!can_fetch(last_.restore_command, copy)) co_return;
+        if (!last_.parameters) co_return;
+        const std::string command = last_.parameters->restore_command;
+        if (!can_fetch(command, copy)) co_return;
         const auto outcome = co_await postgres::run_restore_command(
-            last_.restore_command, server_.settings().data_directory, failure_.name, copy,
+            command, server_.settings().data_directory, failure_.name, copy,
             std::max(pause_, suspicious_fetch_time));
         std::function<result<bool>()> remove = [copy] {
             std::error_code failed;
@@ -110,7 +112,7 @@ private:
         return {std::move(text),
                 "Repair the archive or restore_command. Streaming and failovers do not need it, "
                 "but a standby that has fallen far behind does.",
-                "archive"};
+                cause_id::archive};
     }
 
     postgres::local_server& server_;
@@ -123,18 +125,23 @@ private:
     boot_time recheck_at_{};
 };
 
+task<void> report_fetches(std::shared_ptr<restore_watch> watch, health_monitor* health) {
+    auto found = co_await watch->look();
+    health->set("restore_command", std::move(found));
+}
+
 }  // namespace
 
-task<void> watch_restore_command(postgres::local_server& server, const server_host_context& context,
-                                 const postgres::observation& last) {
-    restore_watch watch(server, context, last);
-    asio::steady_timer timer(context.host.loop);
-    for (;;) {
-        co_await context.host.beat.next(timer, fetch_watch_interval);
-        if (context.host.stopped()) co_return;
-        auto found = co_await watch.look();
-        context.events.health.set("restore_command", std::move(found));
-    }
+void add_restore_command_job(scheduler& jobs, postgres::local_server& server,
+                             const server_host_context& context,
+                             const postgres::observation& last) {
+    jobs.add({.name = "restore_command failures",
+              .runs_in = situation::any,
+              .interval = every(fetch_watch_interval),
+              .runs_at_start = false,
+              .run = std::bind_front(report_fetches,
+                                     std::make_shared<restore_watch>(server, context, last),
+                                     &context.events.health)});
 }
 
 }  // namespace repld

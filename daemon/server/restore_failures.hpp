@@ -3,11 +3,12 @@
 
 #include "server/server_context.hpp"
 
+#include "services/scheduler.hpp"
+
 namespace repld {
 
 // Runs until the daemon stops. The references outlive it.
-[[nodiscard]] task<void> watch_restore_command(postgres::local_server& server,
-                                               const server_host_context& context,
-                                               const postgres::observation& last);
+void add_restore_command_job(scheduler& jobs, postgres::local_server& server,
+                             const server_host_context& context, const postgres::observation& last);
 
 }  // namespace repld

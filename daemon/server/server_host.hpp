@@ -26,6 +26,7 @@
 #include "server/server_sessions.hpp"
 #include "server/task_lane.hpp"
 #include "server/timeline_checkpoint.hpp"
+#include "services/scheduler.hpp"
 #include "services/server.hpp"
 
 namespace repld {
@@ -36,6 +37,7 @@ public:
 
     // To be called before start().
     task<void> end_earlier_sessions() { return sessions_.end_earlier(); }
+    void add_jobs(scheduler& jobs);
     void start();
     void stop();
     void observe_soon();
@@ -54,6 +56,7 @@ public:
     // Ends the task before it, and feeds server_task_done when this one has an outcome.
     void run(std::uint64_t id, const server_task& what);
 
+    // Its `core` is what the core was given last.
     [[nodiscard]] const postgres::observation& last() const { return last_; }
     // Why a new session of repld would be refused now.
     [[nodiscard]] const diagnostic& login() const { return login_.trouble(); }
@@ -83,6 +86,10 @@ public:
 
 private:
     task<void> watch_loop();
+    void derive_facts(postgres::observation& seen);
+    void publish(postgres::observation seen);
+    [[nodiscard]] static bool reads_lost_rows(const postgres::observation& seen);
+    [[nodiscard]] postgres::member_names member_names() const;
     [[nodiscard]] duration poll_interval();
     task<result<void>> finish_disk_work(duration limit);
     [[nodiscard]] task<server_task_done> carry_out(const server_task& what);

@@ -17,7 +17,7 @@ namespace repld {
 
 // Something that the daemon retries until it works.
 struct activity {
-    std::string check;  // its name in `doctor` and the metrics: "slots"
+    reported_cause check;
     std::string
         action;  // identifies it, and completes "could not ...": "write the metadata schema"
     std::string hint{};  // for errors that have none
@@ -60,7 +60,8 @@ public:
     }
     [[nodiscard]] std::vector<diagnostic> from_sources() const;
 
-    // Every finding of this node, notices included.
+    // Every finding of this node, notices included. If a source reports a refused login, the
+    // activities that fail with the same error are left out.
     [[nodiscard]] std::vector<diagnostic> problems() const;
 
 private:

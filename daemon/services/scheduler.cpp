@@ -112,7 +112,8 @@ void scheduler::pass(bool is_beat) {
         if (each.running) continue;
         const bool is_time = at >= (is_beat ? each.earliest : each.latest);
         if (is_time) each.earliest = each.latest = boot_time::max();
-        const bool is_due = is_time || each.deferred || (declared.follows_changes && each.changes != changes_) ||
+        const bool is_due = is_time || each.deferred ||
+                            (declared.follows_changes && each.changes != changes_) ||
                             (declared.trigger && declared.trigger());
         each.deferred = is_due && !declared.may_run_in(current);
         if (is_due && !each.deferred) {

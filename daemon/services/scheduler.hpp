@@ -69,13 +69,16 @@ public:
     using clock = std::function<boot_time()>;
 
     // It must outlive the running of the event loop.
-    scheduler(const asio::any_io_executor& executor, clock now,
-              std::function<situation()> current);
+    scheduler(const asio::any_io_executor& executor, clock now, std::function<situation()> current);
     scheduler(const scheduler&) = delete;
     scheduler& operator=(const scheduler&) = delete;
 
     // Precondition: the name is new, and start() has not been called.
     handle add(job declared);
+    // Runs at the start, in any situation.
+    void add_once(std::string name, std::function<task<void>()> work) {
+        add({.name = std::move(name), .runs_in = situation::any, .run = std::move(work)});
+    }
     void start();
     // No run begins after this.
     void stop();
@@ -98,7 +101,7 @@ private:
         job declared;
         boot_time earliest = boot_time::max();  // from then on a beat starts it
         boot_time latest = boot_time::max();
-        std::uint64_t changes = 0;              // at the end of its last run
+        std::uint64_t changes = 0;  // at the end of its last run
         bool running = false;
         bool deferred = false;  // it was due in a situation that forbids it
     };

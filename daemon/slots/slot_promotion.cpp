@@ -76,13 +76,9 @@ bool can_be_held(const slot_info& slot) {
     return !slot.two_phase && !slot.failover;
 }
 
-bool has_archiving(const postgres::observation& seen) {
-    return seen.archive_mode == "on" || seen.archive_mode == "always";
-}
-
 // See promotion_facts::unserved_before.
 lsn unserved_before(const cluster_state& state, const postgres::observation& seen) {
-    if (state.timelines.size() < 2 || !has_archiving(seen)) return {};
+    if (state.timelines.size() < 2 || !seen.has_archiving()) return {};
     const lsn earlier = (state.timelines.end() - 2)->fork;
     return is_same_segment(earlier, state.timelines.back().fork, seen) ? earlier : lsn{};
 }
@@ -101,15 +97,13 @@ void slot_promotion::add_commands(command_table& table) {
     table.add<api::final_slots_request>(&slot_promotion::final_position, this);
 }
 
-// Empty: there is none.
-task<std::string> slot_promotion::restart_risk(std::int64_t replay_bytes_max) {
-    std::string sql = fmt::format(restart_risk_sql, replay_bytes_max);
-    const auto answer = co_await server_->instance().query_value(std::move(sql), look_limit);
+// From the answer to restart_risk_sql. Empty: there is none.
+std::string slot_promotion::restart_risk(const result<std::string>& answer) {
     std::string risk = answer ? *answer : answer.error().message;
     if (!risk.empty())
         events_.log.warning(
             fmt::format("not restarting PostgreSQL to load replication slots: {}", risk));
-    co_return risk;
+    return risk;
 }
 
 // Replay writes the mapping files of a catalog rewrite, and without a logical slot the next
@@ -126,7 +120,9 @@ task<void> slot_promotion::stage_own_mappings() {
 }
 
 task<result<api::no_fields>> slot_promotion::restart_to_load() {
-    const std::string risk = co_await restart_risk(INT64_MAX);
+    std::string sql = fmt::format(restart_risk_sql, INT64_MAX);
+    const auto answer = co_await server_->instance().query_value(std::move(sql), look_limit);
+    const std::string risk = restart_risk(answer);
     if (!risk.empty())
         co_return error{errc::refused, fmt::format("the standby cannot be restarted: {}", risk)};
     co_await stage_own_mappings();
@@ -291,8 +287,10 @@ task<void> slot_promotion::drop_overtaken_copies(lsn wal_end) {
 }
 
 task<result<void>> slot_promotion::load_before_promotion(postgres::server_controller& server) {
-    const std::string risk = co_await restart_risk(promotion_replay_bytes_max);
-    if (!risk.empty()) co_return result<void>{};
+    std::string sql = fmt::format(restart_risk_sql, promotion_replay_bytes_max);
+    const auto answer =
+        co_await server.failover_query(std::move(sql), look_limit, postgres::disk_wait::possible);
+    if (!restart_risk(answer).empty()) co_return result<void>{};
     co_await stage_own_mappings();
     // A fast shutdown waits for its restartpoint however long that takes. After this one it has
     // nothing left to write.
@@ -382,7 +380,7 @@ task<void> slot_promotion::leave_fork_segment() {
     constexpr duration failover_ends_within = 2s;
     const postgres::observation& seen = server_->last();
     const cluster_state& state = *cluster_.state();
-    if (state.timelines.size() < 2 || !has_archiving(seen)) co_return;
+    if (state.timelines.size() < 2 || !seen.has_archiving()) co_return;
     const lsn fork = state.timelines.back().fork;
     if (!is_same_segment(fork, seen.wal_end, seen)) co_return;
     const duration leading_for = cluster_.view().leading_for;

@@ -41,11 +41,11 @@ constexpr const char* drop_behind_sql =
     "pg_catalog.pg_replication_slots, pg_catalog.pg_control_checkpoint() c WHERE slot_name = {} "
     "AND restart_lsn < '{}' AND (slot_name <> 'repld_rewind' OR restart_lsn < c.redo_lsn)";
 
-const activity slot_upkeep{"slots", "maintain the replication slots",
+const activity slot_upkeep{cause_id::slots, "maintain the replication slots",
                            "Without its slot, a standby can lose WAL that it needs."};
-const activity synchronized_slots_upkeep{"slots", "update synchronized_standby_slots",
+const activity synchronized_slots_upkeep{cause_id::slots, "update synchronized_standby_slots",
                                          "Logical subscribers may wait for a former member."};
-const activity standby_settings{"settings", "apply the standby settings of repld.yaml"};
+const activity standby_settings{cause_id::settings, "apply the standby settings of repld.yaml"};
 
 void clear_upkeep(health_monitor& health) {
     for (const activity* each : {&slot_upkeep, &synchronized_slots_upkeep, &standby_settings})
@@ -126,9 +126,9 @@ task<void> slot_keeper::run_failover() {
 void slot_keeper::add_jobs(scheduler& jobs) {
     failover_job_ = jobs.add({.name = "slot failover",
                               .runs_in = situation::non_member | situation::server_task,
-.interval = every(failover_interval),
+                              .interval = every(failover_interval),
                               .run = [this] { return run_failover(); },
-.otherwise = [this] { return follow_role(); }});
+                              .otherwise = [this] { return follow_role(); }});
     add_stranded_receivers_job(jobs, {cluster_, peers_, events_, host_, server_});
     const auto interval = [this] {
         const bool waits = failed_ || (cluster_.state() != nullptr && !is_up());
@@ -138,14 +138,14 @@ void slot_keeper::add_jobs(scheduler& jobs) {
         may_have_joiners_ = cluster_.is_member() && cluster_.state()->leader == cluster_.id();
     };
     // At its end the daemon lets slots go (release()): they must not come back.
-    upkeep_job_ = jobs.add(
-        {.name = "slot upkeep",
-         .runs_in = all_but(situation::join | situation::switchover | situation::shutdown),
-         .interval = interval,
-         .never_late = true,
-         .prepare = at_once(note_role),
-         .run = [this] { return keep_up(); },
-         .otherwise = at_once([this] { clear_upkeep(events_.health); })});
+    upkeep_job_ =
+        jobs.add({.name = "slot upkeep",
+                  .runs_in = all_but(situation::join | situation::switchover | situation::shutdown),
+                  .interval = interval,
+                  .never_late = true,
+                  .prepare = at_once(note_role),
+                  .run = [this] { return keep_up(); },
+                  .otherwise = at_once([this] { clear_upkeep(events_.health); })});
 }
 
 bool slot_keeper::is_up() const {
@@ -201,7 +201,7 @@ void slot_keeper::report_overrun_delays(const cluster_state& s) {
         if (!cluster_.leads() || other == nullptr || !other->awaits_delay() ||
             !other->receive.valid())
             continue;
-        if (other->archive && !seen.restore_command.empty()) continue;
+        if (other->archive && seen.has_restore_command()) continue;
         const auto slot =
             std::ranges::find(seen.slots, postgres::slot_name(m.id), &postgres::slot_facts::name);
         if (slot == seen.slots.end() ||
@@ -214,7 +214,7 @@ void slot_keeper::report_overrun_delays(const cluster_state& s) {
              .hint =
                  "Re-clone it if that WAL is gone. Raise slot_retention to the WAL that is written "
                  "during the delay, or give it a WAL archive.",
-             .check = "slots",
+             .check = cause_id::slots,
              .severity = severity_level::problem});
     }
     events_.health.set("delayed standbys", std::move(found));
@@ -348,7 +348,7 @@ task<bool> slot_keeper::enforce_retention(std::uint64_t bytes) {
         const auto gone = co_await server_->instance().query_value(std::move(drop), drop_limit);
         if (gone && *gone == "0") continue;
         dropped = dropped || gone.has_value();
-        const activity dropping{"slots",
+        const activity dropping{cause_id::slots,
                                 fmt::format("drop slot \"{}\" (slot_retention)", slot.name),
                                 "Its WAL may fill the disk.", true};
         events_.health.report(dropping, gone);

@@ -8,12 +8,12 @@
 #include <vector>
 
 #include "api/server_facts.hpp"
+#include "services/scheduler.hpp"
 #include "services/services.hpp"
 #include "slots/slot_hold.hpp"
 #include "slots/slot_limits.hpp"
 #include "slots/slot_promotion.hpp"
 #include "slots/slot_publisher.hpp"
-#include "services/scheduler.hpp"
 
 namespace repld {
 

@@ -103,7 +103,7 @@ patroni_facts own_patroni(const http_context& c, const health_facts& own) {
                         std::chrono::duration_cast<duration>(
                             std::chrono::duration<double>(*seen.last_replay_age_seconds));
     f.replay_paused = seen.replay_paused;
-    f.restores_wal = !seen.restore_command.empty();
+    f.restores_wal = seen.has_restore_command();
     f.senders = seen.senders;
     server_inquiry::findings found = c.inquiry.last();
     f.started = std::move(found.started);
@@ -115,7 +115,8 @@ metrics_facts::synchronous_counts count_synchronous(const cluster_state& s,
                                                     const server_observation& seen,
                                                     const node_status& own) {
     metrics_facts::synchronous_counts counts{s.settings.synchronous, 0, 0};
-    counts.degraded = std::ranges::count(own.troubles, "synchronous", &diagnostic::check) > 0;
+    counts.degraded = std::ranges::count(own.troubles, reported_cause(cause_id::synchronous),
+                                         &diagnostic::check) > 0;
     if (!s.sync) return counts;
     counts.required = confirming_standbys(s, seen);
     for (const standby_seen& standby : seen.standbys)

@@ -12,7 +12,7 @@ namespace {
 
 // Load balancers notice a second without an answer, as when repld takes over from Patroni.
 constexpr duration listen_retry = std::chrono::milliseconds(200);
-const activity http_listening{"http", "listen on http.listen",
+const activity http_listening{cause_id::http, "listen on http.listen",
                               "Health checks and metrics are unavailable. Free the address, or "
                               "change http.listen in repld.yaml and reload repld.",
                               true};
@@ -21,10 +21,7 @@ const activity http_listening{"http", "listen on http.listen",
 
 http_host::http_host(asio::any_io_executor executor, net::http_handler handler,
                      logging::logger& log, health_monitor& health)
-    : executor_(std::move(executor)),
-      handler_(std::move(handler)),
-      log_(log),
-      health_(health) {}
+    : executor_(std::move(executor)), handler_(std::move(handler)), log_(log), health_(health) {}
 
 void http_host::add_jobs(scheduler& jobs) {
     const auto retry = [this] {

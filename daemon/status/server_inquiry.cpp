@@ -68,7 +68,7 @@ std::vector<diagnostic> judge_observation(const postgres::observation& seen,
     if (state == nullptr || (state->paused && cluster.leads())) return {};
     if (seen.has_recovery_target)
         return {{.text = "this standby has a recovery target, so its replay stops there",
-                 .check = "recovery target",
+                 .check = cause_id::recovery_target,
                  .action = api::propose("node service --action restart", "To remove it")}};
     return {};
 }
@@ -97,7 +97,7 @@ void server_inquiry::add_jobs(scheduler& jobs) {
     };
     jobs.add({.name = "HTTP facts",
               .runs_in = situation::non_member,
-.interval = every(inquiry_interval),
+              .interval = every(inquiry_interval),
               .trigger = has_started,
               .never_late = true,
               .run = [this] { return inquire_for_http(); }});
@@ -106,12 +106,11 @@ void server_inquiry::add_jobs(scheduler& jobs) {
               .interval = every(inquiry_interval),
               .never_late = true,
               .run = [this] { return check_disks(); }});
-    health_job_ = jobs.add(
-        {.name = "server health",
-         .runs_in = situation::non_member,
-.interval = every(inquiry_interval),
-         .never_late = true,
-         .run = [this] { return check_server(); }});
+    health_job_ = jobs.add({.name = "server health",
+                            .runs_in = situation::non_member,
+                            .interval = every(inquiry_interval),
+                            .never_late = true,
+                            .run = [this] { return check_server(); }});
 }
 
 task<void> server_inquiry::inquire_for_http() {
@@ -123,7 +122,7 @@ task<void> server_inquiry::inquire_for_http() {
 pid_t server_inquiry::postmaster() const {
     if (!server_) return 0;
     const postgres::observation& seen = server_->last();
-    return seen.server_version != 0 && !seen.by_files ? seen.postmaster : 0;
+    return seen.parameters ? seen.postmaster : 0;
 }
 
 server_inquiry::findings server_inquiry::last() const {
@@ -170,7 +169,7 @@ task<void> server_inquiry::check_server() {
     co_await check_subscriptions();
     std::vector<diagnostic> programs;
     if (const auto wrong = co_await check_server_control(*server_))
-        programs.push_back({wrong->text, wrong->hint, "programs"});
+        programs.push_back({wrong->text, wrong->hint, cause_id::programs});
     events_.health.set("programs", std::move(programs));
 }
 
@@ -181,7 +180,7 @@ task<void> server_inquiry::check_disks() {
     if (!disks) co_return;
     // Only now, because the name of the log file is read from the data directory.
     static const activity log_access{
-        "server log", "access PostgreSQL's log",
+        cause_id::server_log, "access PostgreSQL's log",
         "Repair the file system of the log directory on that node. Until then, every server "
         "process that logs a message may block."};
     postgres::local_server& server = server_->instance();
@@ -210,7 +209,8 @@ task<void> server_inquiry::check_replay() {
         behind && (seen.last_replay_age_seconds ? *seen.last_replay_age_seconds >= blocked_seconds
                                                 : seen.replay == replayed_);
     const bool is_delayed =
-        parse_duration(seen.apply_delay).value_or(duration::zero()) > duration::zero();
+        seen.parameters &&
+        parse_duration(seen.parameters->apply_delay).value_or(duration::zero()) > duration::zero();
     const bool is_held = is_delayed ? seen.awaits_apply_delay : !seen.core.held_back.empty();
     const bool should_advance = stalled && seen.core.streaming && !seen.replay_paused && !is_held;
     if (!should_advance || seen.replay != replayed_) replay_advanced_ = platform::boot_now();

@@ -14,9 +14,9 @@
 
 #include "schema/rows.hpp"
 #include "server/database_sizes.hpp"
+#include "services/scheduler.hpp"
 #include "services/services.hpp"
 #include "status/patroni_answers.hpp"
-#include "services/scheduler.hpp"
 
 namespace repld {
 

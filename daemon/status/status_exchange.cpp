@@ -162,14 +162,17 @@ void status_exchange::check_actions(node_status& s) const {
 }
 
 void status_exchange::add_replay_hold(const postgres::observation& o, node_status& s) const {
-    s.replay_delay_seconds = seconds(parse_duration(o.apply_delay).value_or(duration::zero()));
+    if (o.parameters)
+        s.replay_delay_seconds =
+            seconds(parse_duration(o.parameters->apply_delay).value_or(duration::zero()));
     // Between two waits for the delay, replay runs for a moment.
     const duration moment = std::max<duration>(3 * cluster_.interval(), std::chrono::seconds(5));
     const bool delayed = s.replay_delay_seconds > 0 &&
                          (o.awaits_apply_delay ||
                           (delay_seen_at_ && platform::boot_now() - *delay_seen_at_ < moment));
     s.replay_held = !o.replay_paused &&
-                    (delayed || std::ranges::count(s.notices, "replay", &diagnostic::check) > 0);
+                    (delayed || std::ranges::count(s.notices, reported_cause(cause_id::replay),
+                                                   &diagnostic::check) > 0);
 }
 
 void status_exchange::add_server_status(const node_view& v, node_status& s) const {
@@ -255,8 +258,8 @@ void status_exchange::add_repair(const node_view& v, node_status& s) const {
         if (v.step.hold != step_hold::none) s.reason = "it is being re-cloned";
     }
     for (diagnostic& t : s.troubles) {
-        const bool concerns_step = t.check == "start" || t.check == "rejoin" || t.check == "data" ||
-                                   t.cause == error_kind::data_damaged;
+        const bool concerns_step = t.check == cause_id::start || t.check == cause_id::rejoin ||
+                                   t.check == cause_id::data || t.cause == error_kind::data_damaged;
         if (!concerns_step || advice.empty()) continue;
         t.hint += (t.hint.empty() ? "" : " ") + advice;
         t.action = s.repair;
@@ -287,7 +290,7 @@ void status_exchange::add_verdicts(const node_view& v, node_status& s) const {
         using enum api::obstacle_cause;
         const bool may_pass = each.cause == no_majority || each.cause == too_few_standbys ||
                               each.cause == unconfirmed;
-        if (!each.partial && each.check != "lease" && each.cause != wraparound &&
+        if (!each.partial && each.check != cause_id::lease && each.cause != wraparound &&
             (persists || !may_pass || state.settings.strict))
             s.troubles.push_back(
                 {.text = each.text, .hint = each.hint, .check = each.check, .action = each.action});
@@ -316,14 +319,18 @@ void status_exchange::store(const node_status& status, boot_time now) {
 }
 
 void status_exchange::add_jobs(scheduler& jobs) {
-    jobs.add({.name = "status round",
-              .runs_in = situation::any,
-              .interval = [this] { return status_rounds::pause(cluster_.interval(), host_.shares_process()); },
-              .run = at_once([this] { send_round(); })});
+    jobs.add(
+        {.name = "status round",
+         .runs_in = situation::any,
+         .interval =
+             [this] { return status_rounds::pause(cluster_.interval(), host_.shares_process()); },
+         .run = at_once([this] { send_round(); })});
     change_job_ = jobs.add({.name = "status change",
                             .runs_in = situation::any,
                             .runs_at_start = false,
-                            .run = at_once([this] { if (change_waits_) publish_change(true); })});
+                            .run = at_once([this] {
+                                if (change_waits_) publish_change(true);
+                            })});
 }
 
 void status_exchange::send_round() {

@@ -11,10 +11,10 @@
 #include "server/server_host.hpp"
 #include "services/join_state.hpp"
 #include "services/operation_lock.hpp"
+#include "services/scheduler.hpp"
 #include "services/services.hpp"
 #include "status/status_board.hpp"
 #include "status/status_rounds.hpp"
-#include "services/scheduler.hpp"
 
 namespace repld {
 

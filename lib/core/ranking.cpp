@@ -4,8 +4,8 @@
 #include <map>
 #include <tuple>
 
-#include "core/server.hpp"
 #include "core/readiness.hpp"
+#include "core/server.hpp"
 
 namespace repld {
 

@@ -291,7 +291,7 @@ TEST_CASE("compat: events that were not delivered are taken over") {
     INFO(name);
     upgraded_node daemon(name, "events.json");
     const status_board board;
-    metadata_keeper keeper(daemon.loading, board);
+    metadata_keeper keeper(daemon.loading, board, {});
     daemon.run(keeper.load_saved_events());
     const auto& pending = daemon.events.history.pending();
     CHECK(std::ranges::count(pending, "server_start", &schema::event_row::event) > 0);

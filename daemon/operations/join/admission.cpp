@@ -15,6 +15,7 @@
 #include "operations/join/join_server.hpp"
 #include "operations/rejoin/clone.hpp"
 #include "parameters/config_files.hpp"
+#include "poolers/pooled_server.hpp"
 #include "postgres/server/slot_consumer.hpp"
 #include "security/proofs.hpp"
 #include "services/limits.hpp"

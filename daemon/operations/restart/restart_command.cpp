@@ -11,6 +11,7 @@
 #include "operations/refusal.hpp"
 #include "operations/restart/rolling_restart.hpp"
 #include "platform/host.hpp"
+#include "poolers/pooled_server.hpp"
 #include "services/commit_waits.hpp"
 #include "services/gather.hpp"
 #include "services/limits.hpp"
@@ -105,7 +106,8 @@ task<std::string> choose_successor(const switchover_context& ctx, restart_plan& 
         const auto reply = co_await switch_over_for_restart(ctx, request);
         if (reply && !reply->refused) {
             std::vector<api::finding> found = reply->checks;
-            std::erase_if(found, [](const api::finding& f) { return f.check != "configuration"; });
+            std::erase_if(found,
+                          [](const api::finding& f) { return f.check != cause_id::configuration; });
             if (plan.work.successor != 0 && !found.empty()) continue;
             plan.work.successor = id;
             concerns = std::move(found);

@@ -4,8 +4,8 @@
 #pragma once
 
 #include "api/switchover.hpp"
-#include "services/services.hpp"
 #include "services/scheduler.hpp"
+#include "services/services.hpp"
 
 namespace repld {
 

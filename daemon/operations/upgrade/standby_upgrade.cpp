@@ -21,7 +21,7 @@ constexpr duration clone_retry_most = std::chrono::minutes(10);
 constexpr duration turn_limit = std::chrono::minutes(10);
 
 activity getting_upgraded_data() {
-    return {"upgrade", "get the new data after the upgrade",
+    return {cause_id::upgrade, "get the new data after the upgrade",
             "Fix the cause; repld retries automatically.", true};
 }
 
@@ -65,11 +65,12 @@ bool standby_upgrade::is_my_turn() const {
 }
 
 void standby_upgrade::add_jobs(scheduler& jobs) {
-    jobs.add({.name = "standby upgrade",
-              .runs_in = situation::server_task,
-.interval = [this] { return std::max(standby_interval, std::exchange(backoff_, {})); },
-              .runs_at_start = false,
-              .run = [this] { return check(); }});
+    jobs.add(
+        {.name = "standby upgrade",
+         .runs_in = situation::server_task,
+         .interval = [this] { return std::max(standby_interval, std::exchange(backoff_, {})); },
+         .runs_at_start = false,
+         .run = [this] { return check(); }});
 }
 
 task<void> standby_upgrade::check() {

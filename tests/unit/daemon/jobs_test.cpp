@@ -18,7 +18,8 @@ using job_table = std::map<std::string, std::string>;
 // runs: non-member, join, upgrade, switchover, server task, shutdown ("d").
 job_table jobs_of(const std::string& yaml) {
     const testing::temporary_directory root;
-    auto parsed = config::parse(yaml + "peer: {advertise: '127.0.0.1:7432'}\n", postgres::check_conninfo);
+    auto parsed =
+        config::parse(yaml + "peer: {advertise: '127.0.0.1:7432'}\n", postgres::check_conninfo);
     REQUIRE(parsed.problems.empty());
     parsed.value.paths.state = parsed.value.paths.run = root.path();
     auto store = storage::register_store::open(root.path());
@@ -31,8 +32,15 @@ job_table jobs_of(const std::string& yaml) {
     logging::logger log{logging::options{logging::level::error, logging::format::text}};
     const daemon_ending ending;
     const node_parts node(loop,
-                          {std::move(parsed.value), std::move(*durable), std::move(*saves), nullptr,
-                           host_secrets(root.path() / "key", root.path()), nullptr, "machine", "1.0", {}},
+                          {std::move(parsed.value),
+                           std::move(*durable),
+                           std::move(*saves),
+                           nullptr,
+                           host_secrets(root.path() / "key", root.path()),
+                           nullptr,
+                           "machine",
+                           "1.0",
+                           {}},
                           log, node_hooks(ending));
     job_table table;
     for (const job* each : node.jobs.jobs()) {
@@ -47,9 +55,9 @@ job_table jobs_of(const std::string& yaml) {
     return table;
 }
 
-const job_table jobs_of_every_node{
-    {"HTTP listener", "njustd"}, {"host files", "njustd"},   {"listeners", "njustd"},
-    {"status change", "njustd"}, {"status round", "njustd"}, {"upstream login", "njustd"}};
+const job_table jobs_of_every_node{{"HTTP listener", "njustd"}, {"host files", "njustd"},
+                                   {"listeners", "njustd"},     {"status change", "njustd"},
+                                   {"status round", "njustd"},  {"upstream login", "njustd"}};
 
 }  // namespace
 
@@ -80,6 +88,10 @@ TEST_CASE("jobs: the situations in which those of a data node run") {
         {"leftover pause", "njust-"},
         {"scheduled switchover", "njust-"},
         // They matter most while something is going on.
+        {"archive gate setting", "nj-s-d"},
+        {"archive gate state", "njustd"},
+        {"local login", "njustd"},
+        {"restore_command failures", "njustd"},
         {"archive history and leftovers", "njustd"},
         {"disks", "njustd"},
         {"failover summary", "njustd"},
@@ -94,6 +106,9 @@ TEST_CASE("jobs: the situations in which those of a data node run") {
         {"replaced binary check", "njustd"},
         {"upstream probe", "njustd"},
         // They finish the work of the previous daemon.
+        {"clone cleanup", "njustd"},
+        {"last loss", "njustd"},
+        {"lost rows cleanup", "njustd"},
         {"paused primary restart", "njustd"},
         {"pooler release", "njustd"},
         {"restart recovery", "njustd"},
