@@ -25,10 +25,10 @@
 #include "runtime/host_files.hpp"
 #include "runtime/notify.hpp"
 #include "runtime/state_lock.hpp"
+#include "runtime/systemd/service_unit.hpp"
+#include "runtime/witness/witness_folder.hpp"
 #include "storage/register_store.hpp"
-#include "systemd/service_unit.hpp"
 #include "version/version.hpp"
-#include "witness/witness_folder.hpp"
 
 namespace {
 

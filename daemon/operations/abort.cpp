@@ -3,9 +3,9 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "core/upgrade.hpp"
+#include "node/limits.hpp"
 #include "operations/paused_server.hpp"
 #include "operations/switchover/asked_switchovers.hpp"
-#include "services/limits.hpp"
 
 namespace repld {
 

@@ -4,9 +4,9 @@
 #include <functional>
 
 #include "api/operations.hpp"
-#include "commands/table.hpp"
-#include "services/operation_lock.hpp"
-#include "services/services.hpp"
+#include "node/commands/table.hpp"
+#include "node/operation_lock.hpp"
+#include "node/services.hpp"
 
 namespace repld {
 

@@ -11,7 +11,12 @@
 #include "core/admission.hpp"
 #include "core/sync_set.hpp"
 #include "core/upstream.hpp"
-#include "membership/peers.hpp"
+#include "features/peers/peers.hpp"
+#include "features/security/proofs.hpp"
+#include "features/slots/slots.hpp"
+#include "node/join_state.hpp"
+#include "node/limits.hpp"
+#include "node/operation_lock.hpp"
 #include "operations/paused_server.hpp"
 #include "operations/refusal.hpp"
 #include "postgres/client/silence.hpp"
@@ -19,11 +24,6 @@
 #include "postgres/server/server_controller.hpp"
 #include "postgres/server/server_rule.hpp"
 #include "schema/cluster_objects.hpp"
-#include "security/proofs.hpp"
-#include "services/join_state.hpp"
-#include "services/limits.hpp"
-#include "services/operation_lock.hpp"
-#include "slots/slots.hpp"
 
 namespace repld {
 

@@ -3,8 +3,8 @@
 // to leave. Each node's part can be repeated, also without the others.
 #pragma once
 
-#include "commands/table.hpp"
-#include "services/services.hpp"
+#include "node/commands/table.hpp"
+#include "node/services.hpp"
 
 namespace repld {
 

@@ -2,11 +2,11 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include "checks/reach.hpp"
 #include "core/restored.hpp"
+#include "node/gather.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
-#include "services/gather.hpp"
+#include "server/inspect/reach.hpp"
 
 namespace repld {
 

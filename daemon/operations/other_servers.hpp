@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "services/scheduler.hpp"
-#include "services/services.hpp"
+#include "node/scheduler.hpp"
+#include "node/services.hpp"
 
 namespace repld {
 

@@ -7,10 +7,10 @@
 #include "api/failover.hpp"
 #include "core/spans.hpp"
 #include "core/sync_set.hpp"
-#include "failover/remedies.hpp"
+#include "node/commit_waits.hpp"
+#include "node/limits.hpp"
 #include "operations/other_servers.hpp"
-#include "services/commit_waits.hpp"
-#include "services/limits.hpp"
+#include "report/explain/remedies.hpp"
 
 namespace repld {
 

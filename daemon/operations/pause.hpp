@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "api/operations.hpp"
-#include "commands/table.hpp"
-#include "services/operation_lock.hpp"
-#include "services/services.hpp"
+#include "node/commands/table.hpp"
+#include "node/operation_lock.hpp"
+#include "node/services.hpp"
 
 namespace repld {
 

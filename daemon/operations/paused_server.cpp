@@ -4,10 +4,10 @@
 
 #include <map>
 
-#include "checks/next_start.hpp"
 #include "core/paused_start.hpp"
 #include "core/work_pause.hpp"
-#include "services/limits.hpp"
+#include "node/limits.hpp"
+#include "server/inspect/next_start.hpp"
 
 namespace repld {
 

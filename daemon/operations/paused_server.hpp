@@ -7,8 +7,8 @@
 #include "async/asio.hpp"
 #include "core/cluster_state.hpp"
 #include "core/result.hpp"
-#include "services/scheduler.hpp"
-#include "services/services.hpp"
+#include "node/scheduler.hpp"
+#include "node/services.hpp"
 
 namespace repld {
 

@@ -13,8 +13,8 @@
 
 #include "async/asio.hpp"
 #include "core/result.hpp"
+#include "node/operation_lock.hpp"
 #include "operation/machine.hpp"
-#include "services/operation_lock.hpp"
 
 namespace repld {
 

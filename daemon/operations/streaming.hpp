@@ -1,7 +1,7 @@
 // Whether a standby that reports "streaming" really receives and replays its upstream's WAL.
 #pragma once
 
-#include "services/server.hpp"
+#include "node/server.hpp"
 
 namespace repld {
 

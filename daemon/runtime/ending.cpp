@@ -3,10 +3,10 @@
 
 #include "async/spawn.hpp"
 #include "daemon.hpp"
+#include "node/gather.hpp"
 #include "notify.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/server/start_gate.hpp"
-#include "services/gather.hpp"
 
 namespace repld {
 

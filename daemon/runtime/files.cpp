@@ -5,12 +5,12 @@
 #include <algorithm>
 
 #include "config/kept_config.hpp"
+#include "features/security/certificates.hpp"
+#include "features/security/secret_changes.hpp"
 #include "local_node.hpp"
 #include "platform/boottime.hpp"
 #include "platform/host.hpp"
-#include "security/certificates.hpp"
-#include "security/secret_changes.hpp"
-#include "status/http_host.hpp"
+#include "report/status/http_host.hpp"
 
 namespace repld {
 

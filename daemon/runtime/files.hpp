@@ -11,7 +11,7 @@
 #include "config/host_config.hpp"
 #include "core/result.hpp"
 #include "host_files.hpp"
-#include "services/scheduler.hpp"
+#include "node/scheduler.hpp"
 
 namespace repld {
 

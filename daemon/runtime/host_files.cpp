@@ -8,17 +8,17 @@
 #include <cstdlib>
 #include <string>
 
-#include "checks/server_facts.hpp"
 #include "config/kept_config.hpp"
 #include "config/loader.hpp"
 #include "config/server_files.hpp"
+#include "features/security/certificates.hpp"
 #include "net/key_file.hpp"
 #include "platform/host.hpp"
 #include "postgres/client/conninfo_check.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/server/postmaster.hpp"
 #include "protocol/state_codec.hpp"
-#include "security/certificates.hpp"
+#include "server/inspect/server_facts.hpp"
 #include "storage/register_store.hpp"
 
 namespace repld {

@@ -12,10 +12,10 @@
 #include "config/host_config.hpp"
 #include "core/durable_state.hpp"
 #include "core/result.hpp"
+#include "features/security/secrets.hpp"
 #include "logging/log.hpp"
 #include "net/certificate.hpp"
-#include "security/secrets.hpp"
-#include "services/node_status.hpp"
+#include "node/node_status.hpp"
 #include "storage/register_store.hpp"
 
 namespace repld {

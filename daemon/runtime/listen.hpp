@@ -6,7 +6,7 @@
 #include "core/result.hpp"
 #include "host_files.hpp"
 #include "net/control_server.hpp"
-#include "services/scheduler.hpp"
+#include "node/scheduler.hpp"
 
 namespace repld {
 

@@ -9,25 +9,25 @@
 #include <utility>
 #include <vector>
 
-#include "archive/archive_monitor.hpp"
 #include "async/asio.hpp"
 #include "config/host_config.hpp"
 #include "config/upgraded_values.hpp"
 #include "core_host.hpp"
+#include "features/archive/archive_monitor.hpp"
+#include "features/hooks/hook_host.hpp"
+#include "features/lost_rows/extraction.hpp"
+#include "features/security/proofs.hpp"
 #include "guard_host.hpp"
-#include "hooks/hook_host.hpp"
-#include "lost/extraction.hpp"
 #include "net/peer_mesh.hpp"
-#include "security/proofs.hpp"
+#include "node/join_state.hpp"
+#include "node/leader_absence.hpp"
+#include "node/operation_lock.hpp"
+#include "node/scheduler.hpp"
+#include "node/status_board.hpp"
+#include "node/task_health.hpp"
 #include "server/server_host.hpp"
 #include "service_adapters.hpp"
-#include "services/join_state.hpp"
-#include "services/leader_absence.hpp"
-#include "services/operation_lock.hpp"
-#include "services/scheduler.hpp"
-#include "services/task_health.hpp"
 #include "shared_process.hpp"
-#include "status/status_board.hpp"
 
 namespace repld {
 

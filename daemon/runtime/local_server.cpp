@@ -6,8 +6,8 @@
 #include "operations/upgrade/new_home.hpp"
 #include "postgres/format/programs.hpp"
 #include "protocol/base64.hpp"
+#include "report/status/guarantees.hpp"
 #include "server/own_server.hpp"
-#include "status/guarantees.hpp"
 
 namespace repld {
 

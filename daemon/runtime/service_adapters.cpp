@@ -3,10 +3,10 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "config/endpoint.hpp"
+#include "node/limits.hpp"
+#include "node/reporting.hpp"
+#include "report/status/status_exchange.hpp"
 #include "runtime/local_node.hpp"
-#include "services/limits.hpp"
-#include "services/reporting.hpp"
-#include "status/status_exchange.hpp"
 
 namespace repld {
 

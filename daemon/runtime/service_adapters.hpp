@@ -3,7 +3,7 @@
 
 #include <memory>
 
-#include "services/services.hpp"
+#include "node/services.hpp"
 
 namespace repld {
 

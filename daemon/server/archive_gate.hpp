@@ -6,10 +6,10 @@
 #include <optional>
 
 #include "async/disk_worker.hpp"
+#include "node/scheduler.hpp"
 #include "postgres/gate/gate_decision.hpp"
 #include "server/server_context.hpp"
 #include "server/task_lane.hpp"
-#include "services/scheduler.hpp"
 
 namespace repld {
 

@@ -3,8 +3,8 @@
 #include <system_error>
 
 #include "async/spawn.hpp"
+#include "node/change_signal.hpp"
 #include "platform/boottime.hpp"
-#include "services/change_signal.hpp"
 
 namespace repld {
 

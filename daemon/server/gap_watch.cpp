@@ -1,10 +1,10 @@
 #include "server/gap_watch.hpp"
 
 #include "async/disk_worker.hpp"
+#include "node/limits.hpp"
 #include "postgres/client/silence.hpp"
 #include "postgres/server/server_rule.hpp"
 #include "postgres/server/torn_record.hpp"
-#include "services/limits.hpp"
 
 namespace repld {
 namespace {

@@ -8,8 +8,8 @@
 
 #include "api/fields.hpp"
 #include "logging/log.hpp"
+#include "node/host.hpp"
 #include "postgres/rewind/lost_wal.hpp"
-#include "services/host.hpp"
 
 namespace repld {
 

@@ -9,8 +9,8 @@
 #include "core/server.hpp"
 #include "core/types.hpp"
 #include "logging/log.hpp"
+#include "node/cluster.hpp"
 #include "postgres/server/server.hpp"
-#include "services/cluster.hpp"
 
 namespace repld {
 

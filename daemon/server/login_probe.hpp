@@ -9,9 +9,9 @@
 
 #include "async/asio.hpp"
 #include "core/result.hpp"
+#include "node/events.hpp"
+#include "node/scheduler.hpp"
 #include "postgres/server/server_controller.hpp"
-#include "services/events.hpp"
-#include "services/scheduler.hpp"
 
 namespace repld {
 

@@ -4,14 +4,14 @@
 
 #include <algorithm>
 
-#include "archive/archived_copy.hpp"
 #include "async/disk_worker.hpp"
 #include "logging/redact.hpp"
+#include "node/limits.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/archive/archive_fetch.hpp"
 #include "postgres/format/wal_file.hpp"
 #include "postgres/gate/gate_state.hpp"
-#include "services/limits.hpp"
+#include "server/archived_copy.hpp"
 
 namespace repld {
 namespace {

@@ -3,7 +3,7 @@
 
 #include "server/server_context.hpp"
 
-#include "services/scheduler.hpp"
+#include "node/scheduler.hpp"
 
 namespace repld {
 

@@ -5,12 +5,12 @@
 #include <functional>
 #include <string>
 
+#include "node/cluster.hpp"
+#include "node/events.hpp"
+#include "node/host.hpp"
+#include "node/operation_lock.hpp"
 #include "postgres/clone/clone.hpp"
 #include "postgres/server/server_controller.hpp"
-#include "services/cluster.hpp"
-#include "services/events.hpp"
-#include "services/host.hpp"
-#include "services/operation_lock.hpp"
 
 namespace repld {
 

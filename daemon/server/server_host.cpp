@@ -7,12 +7,12 @@
 #include <algorithm>
 #include <optional>
 
-#include "archive/foreign_timeline.hpp"
 #include "async/disk_worker.hpp"
 #include "async/spawn.hpp"
 #include "core/assert.hpp"
 #include "core/event.hpp"
 #include "core/result.hpp"
+#include "node/limits.hpp"
 #include "platform/boottime.hpp"
 #include "platform/files.hpp"
 #include "platform/os_error.hpp"
@@ -22,9 +22,9 @@
 #include "postgres/server/server_rule.hpp"
 #include "postgres/server/start_gate.hpp"
 #include "postgres/server/wal_salvage.hpp"
+#include "server/foreign_timeline.hpp"
 #include "server/restore_failures.hpp"
 #include "server/unreplayed_wal.hpp"
-#include "services/limits.hpp"
 
 namespace repld {
 

@@ -11,6 +11,8 @@
 #include "async/asio.hpp"
 #include "core/action.hpp"
 #include "core/event.hpp"
+#include "node/scheduler.hpp"
+#include "node/server.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/server/server_controller.hpp"
 #include "server/archive_gate.hpp"
@@ -26,8 +28,6 @@
 #include "server/server_sessions.hpp"
 #include "server/task_lane.hpp"
 #include "server/timeline_checkpoint.hpp"
-#include "services/scheduler.hpp"
-#include "services/server.hpp"
 
 namespace repld {
 

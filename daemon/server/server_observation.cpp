@@ -7,13 +7,13 @@
 #include "async/delay.hpp"
 #include "async/disk_worker.hpp"
 #include "async/spawn.hpp"
+#include "node/limits.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/rewind/rewind.hpp"
 #include "postgres/server/server_rule.hpp"
 #include "postgres/server/start_gate.hpp"
 #include "postgres/server/wal_salvage.hpp"
 #include "server/server_host.hpp"
-#include "services/limits.hpp"
 
 namespace repld {
 

@@ -2,8 +2,8 @@
 #pragma once
 
 #include "async/asio.hpp"
+#include "node/events.hpp"
 #include "postgres/server/server_controller.hpp"
-#include "services/events.hpp"
 
 namespace repld {
 

@@ -142,7 +142,7 @@ enum class cause_id {
     whatif
 };
 
-// A finding that explains others. daemon/status/root_causes.cpp defines each.
+// A finding that explains others. daemon/policy/root_causes.cpp defines each.
 enum class root_cause {
     intended_peer_absence,
     intended_peer_host_down,

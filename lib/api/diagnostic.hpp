@@ -31,7 +31,7 @@ struct invocation {
     }
 };
 
-// What to do about a finding. daemon/advice checks it against the command's preconditions.
+// What to do about a finding. daemon/policy checks it against the command's preconditions.
 struct action {
     invocation run{};
     std::string waits_for{};            // why it would be refused now; empty: it would not

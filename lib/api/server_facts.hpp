@@ -1,5 +1,5 @@
 // What a data node reports about its PostgreSQL server to operators and to the checks before an
-// operation. The SQL in daemon/checks/server_facts.cpp builds JSON with the same keys.
+// operation. The SQL in daemon/server/inspect/server_facts.cpp builds JSON with the same keys.
 #pragma once
 
 #include <map>

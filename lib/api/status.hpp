@@ -191,7 +191,7 @@ struct advice_request {
     }
 };
 
-// The peer message, and the response to "own status". It holds a node_status (daemon/services).
+// The peer message, and the response to "own status". It holds a node_status (daemon/node).
 struct status_message {
     json status{};
 

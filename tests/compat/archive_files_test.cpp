@@ -1,6 +1,6 @@
 // A release's records of archiving, and the files of its archive gate.
-#include "archive/archive_marks.hpp"
-#include "archive/archive_round.hpp"
+#include "features/archive/archive_marks.hpp"
+#include "features/archive/archive_round.hpp"
 #include "postgres/archive/archive_status.hpp"
 #include "postgres/gate/gate_setting.hpp"
 #include "postgres/gate/gate_state.hpp"

@@ -1,12 +1,12 @@
 // A host's keys, passwords, certificates, accepted configuration and list of members, as a release
 // has stored them. scrub.py has the values that stand for the secrets.
 #include "config/kept_config.hpp"
+#include "features/security/certificates.hpp"
+#include "features/security/secrets.hpp"
 #include "host.hpp"
 #include "postgres/client/passfile.hpp"
 #include "postgres/server/server_controller.hpp"
 #include "released.hpp"
-#include "security/certificates.hpp"
-#include "security/secrets.hpp"
 #include "unit/net/authority.hpp"
 
 using namespace repld;

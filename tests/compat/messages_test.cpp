@@ -26,11 +26,11 @@
 #include "core/settings.hpp"
 #include "net/envelope.hpp"
 #include "net/hello.hpp"
+#include "node/event_message.hpp"
+#include "node/status_board.hpp"
 #include "protocol/message_codec.hpp"
 #include "protocol/state_codec.hpp"
 #include "released.hpp"
-#include "services/event_message.hpp"
-#include "status/status_board.hpp"
 
 using namespace repld;
 using nlohmann::json;

@@ -1,5 +1,5 @@
 # A guard whose wall clock a test can set ahead, and whose watchdog is a FIFO: the machine's own stay as they are.
-add_executable(repld-guard-jump jumping_clock.cpp watchdog_device.cpp ${PROJECT_SOURCE_DIR}/daemon/guard/main.cpp)
+add_executable(repld-guard-jump jumping_clock.cpp watchdog_device.cpp ${PROJECT_SOURCE_DIR}/daemon/helpers/guard/main.cpp)
 target_link_options(repld-guard-jump PRIVATE -Wl,--wrap=ioctl,--wrap=clock_gettime)
 target_link_libraries(repld-guard-jump PRIVATE repld_guard_program repld_version)
 set_target_properties(repld-guard-jump PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/guard)

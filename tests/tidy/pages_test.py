@@ -138,9 +138,9 @@ class Reference(RuleTest):
             // severity::info, "gone"
             """)
         self.write("daemon/a.cpp", 'n.name = well ? "works" : "refused";\ntell({severity::info, "replay_" + action, "x"});\n')
-        self.write("daemon/status/http_answers.cpp", '{{"/", is_primary}, {"/read-only", is_readable}}')
-        self.write("daemon/status/http.cpp", 'if (request.path == "/metrics") {')
-        self.write("daemon/status/metrics.cpp", 'to.gauge("repld_up", "1 while it is.", 1);')
+        self.write("daemon/report/status/http_answers.cpp", '{{"/", is_primary}, {"/read-only", is_readable}}')
+        self.write("daemon/report/status/http.cpp", 'if (request.path == "/metrics") {')
+        self.write("daemon/report/status/metrics.cpp", 'to.gauge("repld_up", "1 while it is.", 1);')
 
     def page(self, **changed):
         tables = {"Exit codes": "`0`, `1`", "Cluster settings": "`max_lag`, `strict`", "Events":
@@ -168,7 +168,7 @@ class Monitoring(RuleTest):
 
     def setUp(self):
         super().setUp()
-        self.write("daemon/status/metrics.cpp", 'to.gauge("repld_up", "1", 1); label{{"cluster", a}, {"node", b}};')
+        self.write("daemon/report/status/metrics.cpp", 'to.gauge("repld_up", "1", 1); label{{"cluster", a}, {"node", b}};')
         self.write("docs/recover.md", "## No primary\n")
 
     def test_names(self):

@@ -29,19 +29,19 @@ TEXT_LIBRARIES = ("spdlog/fmt/fmt.h", "boost/algorithm/string/", "boost/nowide/u
 
 ROLE_CHANGE = re.compile(r"\b(server_controller|borrowed_step|lend_for_lost_rows)\b|(?<=[.>])borrow(?=\()")
 SERVER_BORROWERS = (
-    "daemon/server/", "daemon/services/server.hpp",
+    "daemon/server/", "daemon/node/server.hpp",
     # the wiring
     "daemon/runtime/local_node.hpp", "daemon/runtime/local_server.cpp", "daemon/runtime/service_adapters.cpp",
     # outside membership
-    "daemon/operations/join/join_server.cpp", "daemon/membership/create.cpp", "daemon/slots/slots.cpp",
+    "daemon/operations/join/join_server.cpp", "daemon/operations/membership/create.cpp", "daemon/features/slots/slots.cpp",
     # in a pause that elects nobody (R51), and after it
     "daemon/operations/dissolve.cpp",
     # within the core's rejoin and promotion
-    "daemon/lost/extraction.hpp", "daemon/lost/temporary_server.hpp", "daemon/slots/slot_promotion.",
+    "daemon/features/lost_rows/extraction.hpp", "daemon/features/lost_rows/temporary_server.hpp", "daemon/features/slots/slot_promotion.",
 )
 
 SESSION_HEADERS = ("postgres/server/server_link.hpp", "postgres/server/server_state.hpp")
-FAILOVER_QUERIERS = ("daemon/server/", "daemon/slots/slot_promotion.cpp")
+FAILOVER_QUERIERS = ("daemon/server/", "daemon/features/slots/slot_promotion.cpp")
 
 FORBIDDEN = [
     (re.compile(r"\bsleep_(for|until)\b|\bu?sleep\s*\(|\bnanosleep\s*\("), "blocks the event loop; wait on a timer"),
@@ -213,7 +213,7 @@ def asio_has_one_door(tree):
 def forbidden_calls(tree):
     for path in tree.having(CPP, PROGRAMS):
         rules = FORBIDDEN + (FORBIDDEN_IN_CORE if path.startswith("lib/core/") else [])
-        if path.startswith("daemon/gate/"):   # it has no event loop
+        if path.startswith("daemon/helpers/gate/"):   # it has no event loop
             rules = [rule for rule in rules if "event loop" not in rule[1]]
         for line, code in enumerate(cpp_text.code_of(tree.text(path)).splitlines(), 1):
             for pattern, why in rules:

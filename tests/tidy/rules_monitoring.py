@@ -35,7 +35,7 @@ def names_are_known(tree):
     known = set(metrics(tree))
     # Prometheus adds two of these to the alerts that it remembers; the third ends a loop in a text.
     labels = {"alertname", "alertstate", "end"}
-    for text in sources(tree, ".cpp", "daemon/status/metrics"):
+    for text in sources(tree, ".cpp", "daemon/report/status/metrics"):
         labels.update(re.findall(r'\{"([a-z_]+)",', text))
     for path, line, text in samples(tree):
         for name in METRIC.findall(SLOT.sub("slot", text)):

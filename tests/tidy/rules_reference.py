@@ -32,12 +32,12 @@ def events(tree):
 
 
 def metrics(tree):
-    for text in sources(tree, ".cpp", "daemon/status/metrics"):
+    for text in sources(tree, ".cpp", "daemon/report/status/metrics"):
         yield from re.findall(r'"(repld_[a-z_]+)"', text)
 
 
 def paths(tree):
-    for text in sources(tree, ".cpp", "daemon/status/http"):
+    for text in sources(tree, ".cpp", "daemon/report/status/http"):
         yield from re.findall(r'(?:\{|request\.path == )"(/[a-z_-]*)"', text)
 
 

@@ -50,13 +50,13 @@ class Code(RuleTest):
 
     def test_only_the_owner_changes_the_role_of_the_server(self):
         self.write("daemon/server/a.cpp", "postgres::server_controller server;\n")
-        self.write("daemon/probes/a.cpp", "server->stop();\nserver_controller& own;\nserver->borrow([](auto& s) {});\n")
-        self.assertEqual(self.found(rules_code.server_has_one_owner), ["daemon/probes/a.cpp:2", "daemon/probes/a.cpp:3"])
+        self.write("daemon/features/probes/a.cpp", "server->stop();\nserver_controller& own;\nserver->borrow([](auto& s) {});\n")
+        self.assertEqual(self.found(rules_code.server_has_one_owner), ["daemon/features/probes/a.cpp:2", "daemon/features/probes/a.cpp:3"])
 
     def test_features_stay_out_of_the_failovers_session(self):
         self.write("daemon/server/a.cpp", "server.failover_query(sql);\n")
-        self.write("daemon/probes/a.cpp", '#include "postgres/server/server_link.hpp"\nserver.query_value(sql);\ns.failover_query(sql);\n')
-        self.assertEqual(self.found(rules_code.failover_has_its_own_session), ["daemon/probes/a.cpp:1", "daemon/probes/a.cpp:3"])
+        self.write("daemon/features/probes/a.cpp", '#include "postgres/server/server_link.hpp"\nserver.query_value(sql);\ns.failover_query(sql);\n')
+        self.assertEqual(self.found(rules_code.failover_has_its_own_session), ["daemon/features/probes/a.cpp:1", "daemon/features/probes/a.cpp:3"])
 
     def test_folders_of_lib_form_no_cycle(self):
         self.write("lib/storage/a.hpp", '#include "process/b.hpp"\n')
@@ -68,13 +68,13 @@ class Code(RuleTest):
 
     def test_directories_of_the_daemon_include_lower_layers_only(self):
         self.write("daemon/README.md", "| 1 | [services](x) |\n| 2 | [slots](x) |\n| 2 | [hooks](x) |\n")
-        self.write("daemon/slots/a.cpp", '#include "slots/a.hpp"\n#include "services/b.hpp"\n')
+        self.write("daemon/features/slots/a.cpp", '#include "slots/a.hpp"\n#include "services/b.hpp"\n')
         self.assertEqual(self.found(rules_code.daemon_has_layers), [])
-        self.write("daemon/hooks/c.hpp", '#include "slots/a.hpp"\n')
-        self.write("daemon/services/b.hpp", '\n#include "slots/a.hpp"\n')
+        self.write("daemon/features/hooks/c.hpp", '#include "slots/a.hpp"\n')
+        self.write("daemon/node/b.hpp", '\n#include "slots/a.hpp"\n')
         self.write("daemon/unlisted/d.hpp", "\n")
         self.assertEqual(sorted(self.found(rules_code.daemon_has_layers)),
-                         ["daemon/hooks/c.hpp:1", "daemon/services/b.hpp:2", "daemon/unlisted/d.hpp:1"])
+                         ["daemon/features/hooks/c.hpp:1", "daemon/node/b.hpp:2", "daemon/unlisted/d.hpp:1"])
 
     def test_net_and_postgres_are_apart(self):
         self.write("lib/async/asio.hpp", "\n")

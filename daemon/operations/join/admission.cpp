@@ -3,23 +3,23 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "api/names.hpp"
-#include "checks/reach.hpp"
-#include "checks/server_checks.hpp"
-#include "checks/server_facts.hpp"
 #include "config/endpoint.hpp"
 #include "core/admission.hpp"
 #include "core/upstream.hpp"
-#include "membership/entry.hpp"
-#include "membership/leave.hpp"
+#include "features/parameters/config_files.hpp"
+#include "features/poolers/pooled_server.hpp"
+#include "features/security/proofs.hpp"
+#include "features/slots/slots.hpp"
+#include "node/limits.hpp"
 #include "operations/join/join_history.hpp"
 #include "operations/join/join_server.hpp"
+#include "operations/membership/entry.hpp"
+#include "operations/membership/leave.hpp"
 #include "operations/rejoin/clone.hpp"
-#include "parameters/config_files.hpp"
-#include "poolers/pooled_server.hpp"
 #include "postgres/server/slot_consumer.hpp"
-#include "security/proofs.hpp"
-#include "services/limits.hpp"
-#include "slots/slots.hpp"
+#include "server/inspect/reach.hpp"
+#include "server/inspect/server_checks.hpp"
+#include "server/inspect/server_facts.hpp"
 
 namespace repld {
 

@@ -2,8 +2,8 @@
 // host may replace one that is gone for good.
 #pragma once
 
-#include "commands/table.hpp"
-#include "services/services.hpp"
+#include "node/commands/table.hpp"
+#include "node/services.hpp"
 
 namespace repld {
 

@@ -1,8 +1,8 @@
 // The new host's part of a join: `node join` and `witness join`.
 #pragma once
 
-#include "commands/table.hpp"
-#include "services/services.hpp"
+#include "node/commands/table.hpp"
+#include "node/services.hpp"
 
 namespace repld {
 

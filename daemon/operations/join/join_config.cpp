@@ -4,7 +4,7 @@
 
 #include <array>
 
-#include "parameters/file_copy.hpp"
+#include "features/parameters/file_copy.hpp"
 #include "platform/os_error.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/debian_cluster.hpp"

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "parameters/config_files.hpp"
+#include "features/parameters/config_files.hpp"
 
 namespace repld {
 

@@ -6,8 +6,7 @@
 #include <functional>
 
 #include "async/delay.hpp"
-#include "checks/reach.hpp"
-#include "checks/server_checks.hpp"
+#include "features/security/proofs.hpp"
 #include "operations/join/join_config.hpp"
 #include "operations/join/join_history.hpp"
 #include "operations/join/replay_pursuit.hpp"
@@ -26,7 +25,8 @@
 #include "postgres/server/server_rule.hpp"
 #include "postgres/server/wal_salvage.hpp"
 #include "schema/hba_lines.hpp"
-#include "security/proofs.hpp"
+#include "server/inspect/reach.hpp"
+#include "server/inspect/server_checks.hpp"
 
 namespace repld {
 

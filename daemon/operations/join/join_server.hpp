@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "api/join.hpp"
+#include "node/join_state.hpp"
 #include "operations/join/join.hpp"
 #include "postgres/rewind/rewind_fork.hpp"
-#include "services/join_state.hpp"
 
 namespace repld {
 

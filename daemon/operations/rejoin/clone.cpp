@@ -5,12 +5,12 @@
 #include <limits>
 
 #include "api/names.hpp"
-#include "checks/server_checks.hpp"
 #include "core/server_copy.hpp"
 #include "operations/refusal.hpp"
 #include "postgres/clone/clone_backup.hpp"
 #include "postgres/clone/clone_restore.hpp"
 #include "postgres/clone/staging.hpp"
+#include "server/inspect/server_checks.hpp"
 
 namespace repld {
 

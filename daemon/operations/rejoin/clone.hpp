@@ -5,8 +5,8 @@
 #include <string>
 
 #include "api/rejoin.hpp"
+#include "node/services.hpp"
 #include "server/server_copies.hpp"
-#include "services/services.hpp"
 
 namespace repld {
 

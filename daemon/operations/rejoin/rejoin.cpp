@@ -6,23 +6,23 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "advice/advice.hpp"
-#include "advice/preconditions.hpp"
 #include "api/names.hpp"
 #include "async/delay.hpp"
 #include "core/upstream.hpp"
+#include "node/commit_waits.hpp"
+#include "node/join_state.hpp"
+#include "node/limits.hpp"
 #include "operations/rejoin/clone.hpp"
 #include "operations/rejoin/repair.hpp"
 #include "operations/streaming.hpp"
 #include "platform/os_error.hpp"
+#include "policy/advice.hpp"
+#include "policy/preconditions.hpp"
 #include "postgres/clone/staging.hpp"
 #include "postgres/format/wal_scan.hpp"
 #include "postgres/rewind/rewind.hpp"
 #include "postgres/rewind/rewind_run.hpp"
 #include "server/server_repair.hpp"
-#include "services/commit_waits.hpp"
-#include "services/join_state.hpp"
-#include "services/limits.hpp"
 
 namespace repld {
 

@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "api/rejoin.hpp"
-#include "commands/table.hpp"
-#include "services/services.hpp"
+#include "node/commands/table.hpp"
+#include "node/services.hpp"
 
 namespace repld {
 

@@ -5,10 +5,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "checks/server_checks.hpp"
 #include "core/restored.hpp"
 #include "operations/rejoin/clone.hpp"
 #include "postgres/format/controldata.hpp"
+#include "server/inspect/server_checks.hpp"
 #include "server/server_repair.hpp"
 
 namespace repld {

@@ -2,19 +2,19 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include "advice/successors.hpp"
 #include "api/restart.hpp"
 #include "api/slots.hpp"
 #include "api/status.hpp"
-#include "checks/next_start.hpp"
-#include "checks/server_facts.hpp"
+#include "features/poolers/pooled_server.hpp"
+#include "node/commit_waits.hpp"
+#include "node/gather.hpp"
+#include "node/limits.hpp"
 #include "operations/refusal.hpp"
 #include "operations/restart/rolling_restart.hpp"
 #include "platform/host.hpp"
-#include "poolers/pooled_server.hpp"
-#include "services/commit_waits.hpp"
-#include "services/gather.hpp"
-#include "services/limits.hpp"
+#include "policy/successors.hpp"
+#include "server/inspect/next_start.hpp"
+#include "server/inspect/server_facts.hpp"
 
 namespace repld {
 

@@ -2,17 +2,17 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include "advice/preconditions.hpp"
-#include "advice/successors.hpp"
 #include "api/names.hpp"
 #include "api/restart.hpp"
 #include "async/delay.hpp"
+#include "features/poolers/pooler_coordinator.hpp"
+#include "node/commit_waits.hpp"
+#include "node/limits.hpp"
 #include "operations/pause.hpp"
 #include "operations/paused_server.hpp"
 #include "operations/refusal.hpp"
-#include "poolers/pooler_coordinator.hpp"
-#include "services/commit_waits.hpp"
-#include "services/limits.hpp"
+#include "policy/preconditions.hpp"
+#include "policy/successors.hpp"
 
 namespace repld {
 

@@ -1,11 +1,11 @@
 // One rolling restart on the primary's host, as steps for operations/runner.hpp.
 #pragma once
 
-#include "advice/restart_plan.hpp"
 #include "operations/journal_file.hpp"
 #include "operations/progress_reporter.hpp"
 #include "operations/runner.hpp"
 #include "operations/switchover/switchover.hpp"
+#include "policy/restart_plan.hpp"
 
 namespace repld {
 

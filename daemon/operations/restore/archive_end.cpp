@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "archive/archive_ledger.hpp"
+#include "features/archive/archive_ledger.hpp"
 #include "platform/files.hpp"
 #include "postgres/archive/archive_fetch.hpp"
 #include "postgres/client/connection.hpp"

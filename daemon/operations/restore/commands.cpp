@@ -2,11 +2,11 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "node/commit_waits.hpp"
+#include "node/limits.hpp"
 #include "operations/paused_server.hpp"
 #include "operations/restore/in_place.hpp"
 #include "operations/restore/reports.hpp"
-#include "services/commit_waits.hpp"
-#include "services/limits.hpp"
 
 namespace repld {
 

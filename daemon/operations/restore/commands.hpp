@@ -1,8 +1,8 @@
 // `cluster restore`: the entry points of this directory.
 #pragma once
 
-#include "commands/table.hpp"
-#include "membership/create.hpp"
+#include "node/commands/table.hpp"
+#include "operations/membership/create.hpp"
 #include "operations/restore/stager.hpp"
 
 namespace repld {

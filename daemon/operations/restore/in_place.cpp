@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "async/delay.hpp"
+#include "node/limits.hpp"
 #include "operations/pause.hpp"
 #include "operations/paused_server.hpp"
 #include "operations/refusal.hpp"
@@ -12,7 +13,6 @@
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/format/wal_file.hpp"
-#include "services/limits.hpp"
 
 namespace repld {
 

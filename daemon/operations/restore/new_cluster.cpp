@@ -5,15 +5,15 @@
 #include <system_error>
 
 #include "api/secrets.hpp"
-#include "membership/after_patroni.hpp"
+#include "features/security/secret_changes.hpp"
+#include "node/limits.hpp"
+#include "operations/membership/after_patroni.hpp"
 #include "operations/paused_server.hpp"
 #include "operations/restore/first_data.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/clone/repair.hpp"
-#include "security/secret_changes.hpp"
 #include "server/rewind_marks.hpp"
-#include "services/limits.hpp"
 
 namespace repld {
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "api/restore.hpp"
-#include "membership/create.hpp"
+#include "operations/membership/create.hpp"
 #include "operations/restore/stager.hpp"
 #include "operations/runner.hpp"
 

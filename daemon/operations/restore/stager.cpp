@@ -12,6 +12,7 @@
 #include "core/quoting.hpp"
 #include "core/upgrade.hpp"
 #include "logging/redact.hpp"
+#include "node/limits.hpp"
 #include "operations/restore/archive_end.hpp"
 #include "operations/restore/backups.hpp"
 #include "operations/restore/first_data.hpp"
@@ -26,7 +27,6 @@
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/server_limits.hpp"
 #include "process/runner.hpp"
-#include "services/limits.hpp"
 
 namespace repld {
 

@@ -14,14 +14,14 @@
 #include "async/asio.hpp"
 #include "async/disk_worker.hpp"
 #include "core/result.hpp"
+#include "node/operation_lock.hpp"
+#include "node/services.hpp"
 #include "operations/journal_file.hpp"
 #include "operations/progress_reporter.hpp"
 #include "operations/restore/backups.hpp"
 #include "operations/restore/journal.hpp"
 #include "operations/restore/staging_server.hpp"
 #include "operations/restore/timeline.hpp"
-#include "services/operation_lock.hpp"
-#include "services/services.hpp"
 
 namespace repld {
 

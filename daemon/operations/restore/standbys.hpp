@@ -9,8 +9,8 @@
 
 #include "async/asio.hpp"
 #include "core/cluster_state.hpp"
+#include "node/node_status.hpp"
 #include "operations/restore/target.hpp"
-#include "services/node_status.hpp"
 
 namespace repld {
 

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "core/cluster_state.hpp"
-#include "services/node_status.hpp"
+#include "node/node_status.hpp"
 
 namespace repld {
 

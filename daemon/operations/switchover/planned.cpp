@@ -3,9 +3,9 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "api/status.hpp"
+#include "node/limits.hpp"
 #include "operations/refusal.hpp"
 #include "platform/time_text.hpp"
-#include "services/limits.hpp"
 
 namespace repld {
 

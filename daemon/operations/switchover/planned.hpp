@@ -4,8 +4,8 @@
 #pragma once
 
 #include "api/switchover.hpp"
-#include "services/scheduler.hpp"
-#include "services/services.hpp"
+#include "node/scheduler.hpp"
+#include "node/services.hpp"
 
 namespace repld {
 

@@ -3,9 +3,9 @@
 #pragma once
 
 #include "api/switchover.hpp"
-#include "commands/table.hpp"
-#include "services/operation_lock.hpp"
-#include "services/services.hpp"
+#include "node/commands/table.hpp"
+#include "node/operation_lock.hpp"
+#include "node/services.hpp"
 
 namespace repld {
 

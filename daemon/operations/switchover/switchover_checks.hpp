@@ -7,10 +7,10 @@
 #include <string>
 #include <vector>
 
-#include "advice/switchover_basis.hpp"
-#include "checks/server_checks.hpp"
 #include "core/cluster_state.hpp"
 #include "core/time.hpp"
+#include "policy/switchover_basis.hpp"
+#include "server/inspect/server_checks.hpp"
 
 namespace repld {
 

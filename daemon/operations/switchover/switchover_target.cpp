@@ -6,17 +6,17 @@
 
 #include "api/status.hpp"
 #include "async/delay.hpp"
-#include "checks/programs.hpp"
-#include "checks/reach.hpp"
-#include "checks/server_facts.hpp"
-#include "parameters/diff.hpp"
-#include "poolers/pooled_server.hpp"
+#include "features/parameters/diff.hpp"
+#include "features/poolers/pooled_server.hpp"
+#include "features/slots/foreign_slots.hpp"
+#include "features/slots/slot_publisher.hpp"
+#include "node/commit_waits.hpp"
+#include "node/limits.hpp"
+#include "policy/verdicts.hpp"
 #include "postgres/server/server_rule.hpp"
-#include "services/commit_waits.hpp"
-#include "services/limits.hpp"
-#include "services/verdicts.hpp"
-#include "slots/foreign_slots.hpp"
-#include "slots/slot_publisher.hpp"
+#include "server/inspect/programs.hpp"
+#include "server/inspect/reach.hpp"
+#include "server/inspect/server_facts.hpp"
 
 namespace repld {
 

@@ -3,9 +3,9 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "async/delay.hpp"
+#include "node/limits.hpp"
 #include "platform/boottime.hpp"
 #include "platform/host.hpp"
-#include "services/limits.hpp"
 
 namespace repld {
 

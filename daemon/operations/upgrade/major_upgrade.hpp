@@ -5,8 +5,8 @@
 #include <optional>
 #include <string>
 
+#include "node/scheduler.hpp"
 #include "operations/upgrade/upgrade_operation.hpp"
-#include "services/scheduler.hpp"
 
 namespace repld {
 

@@ -6,15 +6,15 @@
 #include <array>
 #include <utility>
 
-#include "checks/host_facts.hpp"
 #include "config/loader.hpp"
 #include "config/version_forms.hpp"
+#include "node/services.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/format/debian_cluster.hpp"
 #include "postgres/format/programs.hpp"
 #include "postgres/upgrade/upgrade_conf.hpp"
-#include "services/services.hpp"
+#include "server/inspect/host_facts.hpp"
 
 namespace repld {
 

@@ -3,10 +3,10 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "config/upgraded_values.hpp"
+#include "node/gather.hpp"
 #include "postgres/upgrade/old_data.hpp"
 #include "postgres/upgrade/upgrade_seed.hpp"
 #include "protocol/base64.hpp"
-#include "services/gather.hpp"
 
 namespace repld {
 

@@ -5,8 +5,8 @@
 
 #include <cstdint>
 
+#include "node/scheduler.hpp"
 #include "operations/upgrade/upgrade_context.hpp"
-#include "services/scheduler.hpp"
 
 namespace repld {
 

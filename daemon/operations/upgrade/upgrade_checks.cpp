@@ -4,7 +4,7 @@
 
 #include "core/units.hpp"
 #include "core/upgrade.hpp"
-#include "services/limits.hpp"
+#include "node/limits.hpp"
 
 namespace repld {
 

@@ -4,14 +4,14 @@
 
 #include <algorithm>
 
-#include "commands/table.hpp"
+#include "node/commands/table.hpp"
+#include "node/gather.hpp"
 #include "operations/refusal.hpp"
 #include "operations/upgrade/major_upgrade.hpp"
 #include "operations/upgrade/old_data.hpp"
 #include "operations/upgrade/upgrade_facts.hpp"
 #include "operations/upgrade/upgrade_trial.hpp"
 #include "platform/boottime.hpp"
-#include "services/gather.hpp"
 
 namespace repld {
 

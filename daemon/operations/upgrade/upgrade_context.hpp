@@ -4,8 +4,8 @@
 #include <filesystem>
 #include <string>
 
-#include "services/operation_lock.hpp"
-#include "services/services.hpp"
+#include "node/operation_lock.hpp"
+#include "node/services.hpp"
 
 namespace repld {
 

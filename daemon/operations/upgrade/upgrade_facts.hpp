@@ -5,8 +5,8 @@
 #include <string_view>
 #include <vector>
 
+#include "node/services.hpp"
 #include "operations/upgrade/upgrade_checks.hpp"
-#include "services/services.hpp"
 
 namespace repld {
 

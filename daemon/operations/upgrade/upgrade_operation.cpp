@@ -8,9 +8,11 @@
 
 #include "async/delay.hpp"
 #include "core/assert.hpp"
+#include "features/poolers/pooler_coordinator.hpp"
+#include "node/commit_waits.hpp"
+#include "node/limits.hpp"
 #include "operations/paused_server.hpp"
 #include "platform/boottime.hpp"
-#include "poolers/pooler_coordinator.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/client/program_conninfo.hpp"
@@ -24,8 +26,6 @@
 #include "postgres/upgrade/upgrade_data.hpp"
 #include "postgres/upgrade/upgrade_logs.hpp"
 #include "process/runner.hpp"
-#include "services/commit_waits.hpp"
-#include "services/limits.hpp"
 
 namespace repld {
 

@@ -4,13 +4,13 @@
 
 #include <utility>
 
-#include "checks/json_access.hpp"
 #include "operations/refusal.hpp"
 #include "operations/upgrade/new_home.hpp"
 #include "operations/upgrade/upgrade_context.hpp"
 #include "operations/upgrade/upgrade_facts.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/format/programs.hpp"
+#include "server/inspect/json_access.hpp"
 
 namespace repld {
 

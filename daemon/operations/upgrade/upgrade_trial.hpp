@@ -7,9 +7,9 @@
 #include <optional>
 #include <string>
 
+#include "node/services.hpp"
 #include "operations/upgrade/upgrade_checks.hpp"
 #include "postgres/upgrade/upgrade_rehearsal.hpp"
-#include "services/services.hpp"
 
 namespace repld {
 

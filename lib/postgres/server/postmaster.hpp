@@ -20,7 +20,8 @@ namespace repld::postgres {
 
 enum class postmaster_status { unknown, starting, stopping, ready, standby };
 
-// The name of the socket directory of the server from which repld reads lost rows (daemon/lost).
+// The name of the socket directory of the server from which repld reads lost rows
+// (daemon/features/lost_rows).
 inline constexpr const char* temporary_socket_directory = "lost-rows";
 
 struct postmaster_file {

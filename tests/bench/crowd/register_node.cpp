@@ -4,10 +4,10 @@
 #include <utility>
 
 #include "net/shared_port.hpp"
+#include "node/node_status.hpp"
 #include "platform/boottime.hpp"
 #include "platform/host.hpp"
 #include "protocol/message_codec.hpp"
-#include "services/node_status.hpp"
 
 namespace repld::crowd {
 

@@ -10,7 +10,7 @@
 #include "cluster_files.hpp"
 #include "core/node.hpp"
 #include "net/peer_mesh.hpp"
-#include "status/status_rounds.hpp"
+#include "report/status/status_rounds.hpp"
 
 namespace repld::crowd {
 

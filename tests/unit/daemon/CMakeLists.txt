@@ -68,5 +68,5 @@ repld_unit(daemon
   replay_pursuit_test.cpp)
 # For tests/compat: replctl and the guard read stored files, too.
 target_link_libraries(unit_daemon PRIVATE repld_cli)
-target_sources(unit_daemon PRIVATE ${PROJECT_SOURCE_DIR}/daemon/guard/deadline_file.cpp)
-set_source_files_properties(${PROJECT_SOURCE_DIR}/daemon/guard/deadline_file.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+target_sources(unit_daemon PRIVATE ${PROJECT_SOURCE_DIR}/daemon/helpers/guard/deadline_file.cpp)
+set_source_files_properties(${PROJECT_SOURCE_DIR}/daemon/helpers/guard/deadline_file.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

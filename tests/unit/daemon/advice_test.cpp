@@ -1,8 +1,8 @@
-#include "advice/advice.hpp"
+#include "policy/advice.hpp"
 
-#include "advice/successors.hpp"
 #include "api/codec.hpp"
 #include "catch.hpp"
+#include "policy/successors.hpp"
 #include "status_fixture.hpp"
 
 using namespace repld;

@@ -1,4 +1,4 @@
-#include "archive/archive_ledger.hpp"
+#include "features/archive/archive_ledger.hpp"
 
 #include <utility>
 

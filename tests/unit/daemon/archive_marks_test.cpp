@@ -1,4 +1,4 @@
-#include "archive/archive_marks.hpp"
+#include "features/archive/archive_marks.hpp"
 
 #include <fstream>
 

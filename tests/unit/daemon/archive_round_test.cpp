@@ -1,4 +1,4 @@
-#include "archive/archive_round.hpp"
+#include "features/archive/archive_round.hpp"
 
 #include <set>
 

@@ -1,4 +1,4 @@
-#include "security/certificates.hpp"
+#include "features/security/certificates.hpp"
 
 #include <sys/stat.h>
 

@@ -1,8 +1,8 @@
 // When an outage has ended, which standby is about to become synchronous, and when too few are.
-#include "services/commit_waits.hpp"
+#include "node/commit_waits.hpp"
 
 #include "catch.hpp"
-#include "status/guarantees.hpp"
+#include "report/status/guarantees.hpp"
 #include "status_fixture.hpp"
 
 using namespace repld;

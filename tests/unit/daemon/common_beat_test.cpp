@@ -1,4 +1,4 @@
-#include "services/common_beat.hpp"
+#include "node/common_beat.hpp"
 
 #include <thread>
 

@@ -1,4 +1,4 @@
-#include "doctor/connections.hpp"
+#include "report/doctor/connections.hpp"
 
 #include <set>
 

@@ -1,4 +1,4 @@
-#include "archive/archived_copy.hpp"
+#include "server/archived_copy.hpp"
 
 #include "catch.hpp"
 

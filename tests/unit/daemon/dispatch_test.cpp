@@ -1,13 +1,13 @@
 // The path of a typed request: codec, command table and dispatcher.
-#include "commands/dispatch.hpp"
+#include "node/commands/dispatch.hpp"
 
 #include "api/membership.hpp"
 #include "api/settings.hpp"
 #include "api/switchover.hpp"
 #include "catch.hpp"
 #include "fake_services.hpp"
-#include "membership/members.hpp"
-#include "membership/settings.hpp"
+#include "operations/membership/members.hpp"
+#include "operations/membership/settings.hpp"
 
 using namespace repld;
 

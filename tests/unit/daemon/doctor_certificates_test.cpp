@@ -1,6 +1,6 @@
 #include "api/codec.hpp"
 #include "catch.hpp"
-#include "doctor/doctor_checks.hpp"
+#include "report/doctor/doctor_checks.hpp"
 
 using namespace repld;
 using verdict = api::doctor_verdict;

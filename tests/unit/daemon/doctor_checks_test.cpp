@@ -1,4 +1,4 @@
-#include "doctor/doctor_checks.hpp"
+#include "report/doctor/doctor_checks.hpp"
 
 #include <functional>
 

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "api/codec.hpp"
-#include "doctor/doctor_checks.hpp"
+#include "report/doctor/doctor_checks.hpp"
 
 namespace repld::test {
 

@@ -1,4 +1,4 @@
-#include "probes/trials.hpp"
+#include "features/probes/trials.hpp"
 
 #include "catch.hpp"
 

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "services/services.hpp"
+#include "node/services.hpp"
 
 namespace repld::test {
 

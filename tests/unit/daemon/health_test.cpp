@@ -1,7 +1,7 @@
-#include "services/health.hpp"
+#include "node/health.hpp"
 
 #include "catch.hpp"
-#include "services/task_health.hpp"
+#include "node/task_health.hpp"
 
 using namespace repld;
 using namespace std::chrono_literals;

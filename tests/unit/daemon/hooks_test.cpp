@@ -5,10 +5,10 @@
 #include <sstream>
 
 #include "catch.hpp"
-#include "hooks/hook_host.hpp"
+#include "features/hooks/hook_host.hpp"
+#include "node/event_message.hpp"
 #include "platform/boottime.hpp"
 #include "process/proc_table.hpp"
-#include "services/event_message.hpp"
 
 using namespace repld;
 using namespace std::chrono_literals;

@@ -1,4 +1,4 @@
-#include "checks/host_facts.hpp"
+#include "server/inspect/host_facts.hpp"
 
 #include <unistd.h>
 

@@ -1,4 +1,4 @@
-#include "status/http_answers.hpp"
+#include "report/status/http_answers.hpp"
 
 #include "catch.hpp"
 

@@ -1,4 +1,4 @@
-#include "security/join_tokens.hpp"
+#include "features/security/join_tokens.hpp"
 
 #include "catch.hpp"
 

@@ -1,4 +1,4 @@
-#include "services/event_history.hpp"
+#include "node/event_history.hpp"
 
 #include <string>
 #include <vector>

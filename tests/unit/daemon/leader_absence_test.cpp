@@ -1,4 +1,4 @@
-#include "services/leader_absence.hpp"
+#include "node/leader_absence.hpp"
 
 #include "catch.hpp"
 

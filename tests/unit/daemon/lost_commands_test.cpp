@@ -1,5 +1,5 @@
 // Who may read lost rows (R49). tests/integration/test_lost.py has their extraction.
-#include "lost/lost_commands.hpp"
+#include "features/lost_rows/lost_commands.hpp"
 
 #include "api/lost.hpp"
 #include "catch.hpp"

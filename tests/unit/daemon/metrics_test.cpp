@@ -1,4 +1,4 @@
-#include "status/metrics.hpp"
+#include "report/status/metrics.hpp"
 
 #include <set>
 #include <sstream>

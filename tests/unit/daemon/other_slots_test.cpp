@@ -1,4 +1,4 @@
-#include "slots/other_slots.hpp"
+#include "features/slots/other_slots.hpp"
 #include "catch.hpp"
 
 using namespace repld;

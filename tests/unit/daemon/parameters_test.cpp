@@ -4,11 +4,11 @@
 #include <sstream>
 
 #include "catch.hpp"
-#include "checks/parameter_values.hpp"
-#include "parameters/comparison.hpp"
-#include "parameters/fitness.hpp"
-#include "parameters/hba_comparison.hpp"
-#include "parameters/parameter_policy.hpp"
+#include "features/parameters/comparison.hpp"
+#include "features/parameters/fitness.hpp"
+#include "features/parameters/hba_comparison.hpp"
+#include "features/parameters/parameter_policy.hpp"
+#include "server/inspect/parameter_values.hpp"
 
 using namespace repld;
 

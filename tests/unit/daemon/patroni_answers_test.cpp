@@ -1,7 +1,7 @@
-#include "status/patroni_answers.hpp"
+#include "report/status/patroni_answers.hpp"
 
 #include "catch.hpp"
-#include "status/server_inquiry.hpp"
+#include "report/status/server_inquiry.hpp"
 
 using namespace repld;
 using namespace std::chrono_literals;

@@ -1,4 +1,4 @@
-#include "poolers/pooler_coordinator.hpp"
+#include "features/poolers/pooler_coordinator.hpp"
 
 #include <algorithm>
 

@@ -1,7 +1,7 @@
-#include "poolers/pooler_record.hpp"
+#include "features/poolers/pooler_record.hpp"
 
 #include "catch.hpp"
-#include "poolers/pooler.hpp"
+#include "features/poolers/pooler.hpp"
 
 using namespace repld;
 

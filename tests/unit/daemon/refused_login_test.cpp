@@ -5,8 +5,8 @@
 
 #include "../process/run_task.hpp"
 #include "async/spawn.hpp"
-#include "checks/reach.hpp"
 #include "doctor_fixture.hpp"
+#include "server/inspect/reach.hpp"
 
 using namespace repld;
 using namespace repld::test;

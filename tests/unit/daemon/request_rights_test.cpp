@@ -1,4 +1,4 @@
-#include "commands/request_rights.hpp"
+#include "node/commands/request_rights.hpp"
 
 #include "api/failover.hpp"
 #include "api/join.hpp"

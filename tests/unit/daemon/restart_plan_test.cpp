@@ -1,4 +1,4 @@
-#include "advice/restart_plan.hpp"
+#include "policy/restart_plan.hpp"
 
 #include <algorithm>
 

@@ -1,7 +1,7 @@
-#include "services/scheduler.hpp"
+#include "node/scheduler.hpp"
 
 #include "catch.hpp"
-#include "services/change_signal.hpp"
+#include "node/change_signal.hpp"
 
 using namespace repld;
 using namespace std::chrono_literals;

@@ -1,4 +1,4 @@
-#include "security/secrets.hpp"
+#include "features/security/secrets.hpp"
 
 #include <sys/stat.h>
 

@@ -1,4 +1,4 @@
-#include "checks/server_disks.hpp"
+#include "server/inspect/server_disks.hpp"
 
 #include <unistd.h>
 

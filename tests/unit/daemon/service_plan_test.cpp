@@ -1,4 +1,4 @@
-#include "control/service_plan.hpp"
+#include "operations/control/service_plan.hpp"
 
 #include "catch.hpp"
 

@@ -1,4 +1,4 @@
-#include "checks/server_checks.hpp"
+#include "server/inspect/server_checks.hpp"
 
 #include "catch.hpp"
 

@@ -3,11 +3,11 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "catch.hpp"
-#include "doctor/doctor_checks.hpp"
-#include "status/cluster_show.hpp"
-#include "status/guarantees.hpp"
-#include "status/metrics.hpp"
-#include "status/root_causes.hpp"
+#include "policy/root_causes.hpp"
+#include "report/doctor/doctor_checks.hpp"
+#include "report/status/cluster_show.hpp"
+#include "report/status/guarantees.hpp"
+#include "report/status/metrics.hpp"
 #include "status_fixture.hpp"
 
 using namespace repld;

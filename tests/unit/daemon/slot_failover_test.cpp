@@ -1,10 +1,10 @@
 #include <algorithm>
 
 #include "catch.hpp"
-#include "slots/copy_limits.hpp"
-#include "slots/slot_outcome.hpp"
-#include "slots/slot_reports.hpp"
-#include "slots/standby_gate.hpp"
+#include "features/slots/copy_limits.hpp"
+#include "features/slots/slot_outcome.hpp"
+#include "features/slots/slot_reports.hpp"
+#include "features/slots/standby_gate.hpp"
 
 using namespace repld;
 using namespace std::chrono_literals;

@@ -1,12 +1,12 @@
-#include "status/status_board.hpp"
+#include "node/status_board.hpp"
 
 #include <set>
 
 #include "catch.hpp"
-#include "events/reachability.hpp"
+#include "features/metadata/reachability.hpp"
+#include "policy/root_causes.hpp"
+#include "report/status/cluster_show.hpp"
 #include "schema/rows.hpp"
-#include "status/cluster_show.hpp"
-#include "status/root_causes.hpp"
 
 using namespace repld;
 using namespace std::chrono_literals;

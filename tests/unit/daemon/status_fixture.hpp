@@ -3,8 +3,8 @@
 
 #include <map>
 
-#include "advice/snapshot.hpp"
 #include "core/node_view.hpp"
+#include "policy/snapshot.hpp"
 
 namespace repld::test {
 

@@ -1,4 +1,4 @@
-#include "status/status_rounds.hpp"
+#include "report/status/status_rounds.hpp"
 
 #include "catch.hpp"
 

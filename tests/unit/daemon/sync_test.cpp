@@ -1,7 +1,7 @@
 // The pure parts of `node sync` and of the configuration that a join copies.
 #include "catch.hpp"
-#include "parameters/file_copy.hpp"
-#include "parameters/sync_plan.hpp"
+#include "features/parameters/file_copy.hpp"
+#include "features/parameters/sync_plan.hpp"
 #include "postgres/format/settings_file.hpp"
 
 using namespace repld;

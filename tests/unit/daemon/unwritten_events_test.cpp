@@ -1,4 +1,4 @@
-#include "events/event_commands.hpp"
+#include "features/metadata/event_commands.hpp"
 
 #include "catch.hpp"
 

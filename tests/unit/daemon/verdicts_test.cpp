@@ -1,14 +1,14 @@
 // Each cause of the two verdicts is derived, survives the wire, and reaches the pure readers.
 // tests/integration/test_verdicts.py asks the commands.
-#include "services/verdicts.hpp"
+#include "policy/verdicts.hpp"
 
 #include <functional>
 
 #include "api/codec.hpp"
 #include "catch.hpp"
-#include "doctor/doctor_checks.hpp"
-#include "status/cluster_show.hpp"
-#include "status/metrics.hpp"
+#include "report/doctor/doctor_checks.hpp"
+#include "report/status/cluster_show.hpp"
+#include "report/status/metrics.hpp"
 
 using namespace repld;
 

@@ -1,5 +1,5 @@
 // Several witnesses in one process: each starts or fails for itself.
-#include "witness/witness_folder.hpp"
+#include "runtime/witness/witness_folder.hpp"
 
 #include <unistd.h>
 

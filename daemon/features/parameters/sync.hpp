@@ -1,0 +1,12 @@
+// `node sync`: this node takes over another one's rules and parameters, once.
+#pragma once
+
+#include "node/services.hpp"
+
+namespace repld {
+
+class command_table;
+
+void add_sync_commands(command_table& table, const node_services& node);
+
+}  // namespace repld
