@@ -20,10 +20,10 @@
 #include "postgres/format/settings_file.hpp"
 #include "postgres/gate/gate_setting.hpp"
 #include "postgres/gate/gate_state.hpp"
+#include "postgres/server/control/start_facts.hpp"
+#include "postgres/server/control/unborn_timeline.hpp"
 #include "postgres/server/postmaster.hpp"
 #include "postgres/server/server_files.hpp"
-#include "postgres/server/start_facts.hpp"
-#include "postgres/server/unborn_timeline.hpp"
 #include "protocol/state_codec.hpp"
 #include "storage/register_store.hpp"
 

@@ -21,8 +21,8 @@
 #include "operations/refusal.hpp"
 #include "postgres/client/silence.hpp"
 #include "postgres/format/member_mark.hpp"
+#include "postgres/server/control/rule.hpp"
 #include "postgres/server/server_controller.hpp"
-#include "postgres/server/server_rule.hpp"
 #include "schema/cluster_objects.hpp"
 
 namespace repld {

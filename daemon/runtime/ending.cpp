@@ -6,7 +6,7 @@
 #include "node/gather.hpp"
 #include "notify.hpp"
 #include "platform/boottime.hpp"
-#include "postgres/server/start_gate.hpp"
+#include "postgres/server/control/start_gate.hpp"
 
 namespace repld {
 

@@ -13,7 +13,7 @@
 #include "net/control_client.hpp"
 #include "platform/boottime.hpp"
 #include "platform/files.hpp"
-#include "postgres/server/server_reload.hpp"
+#include "postgres/server/session/reload.hpp"
 
 namespace repld {
 

@@ -3,8 +3,8 @@
 #include "async/disk_worker.hpp"
 #include "node/limits.hpp"
 #include "postgres/client/silence.hpp"
-#include "postgres/server/server_rule.hpp"
-#include "postgres/server/torn_record.hpp"
+#include "postgres/server/control/rule.hpp"
+#include "postgres/server/control/torn_record.hpp"
 
 namespace repld {
 namespace {

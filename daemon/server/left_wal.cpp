@@ -6,7 +6,7 @@
 
 #include "async/delay.hpp"
 #include "async/disk_worker.hpp"
-#include "postgres/server/wal_salvage.hpp"
+#include "postgres/server/control/wal_salvage.hpp"
 
 namespace repld {
 

@@ -10,9 +10,9 @@
 #include "node/limits.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/rewind/rewind.hpp"
-#include "postgres/server/server_rule.hpp"
-#include "postgres/server/start_gate.hpp"
-#include "postgres/server/wal_salvage.hpp"
+#include "postgres/server/control/rule.hpp"
+#include "postgres/server/control/start_gate.hpp"
+#include "postgres/server/control/wal_salvage.hpp"
 #include "server/server_host.hpp"
 
 namespace repld {

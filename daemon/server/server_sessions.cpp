@@ -4,7 +4,7 @@
 
 #include "platform/boottime.hpp"
 #include "postgres/client/connection.hpp"
-#include "postgres/server/walsender_room.hpp"
+#include "postgres/server/session/walsender_room.hpp"
 
 namespace repld {
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "async/disk_worker.hpp"
-#include "postgres/server/wal_salvage.hpp"
+#include "postgres/server/control/wal_salvage.hpp"
 
 namespace repld {
 

@@ -25,7 +25,7 @@
 #include "postgres/clone/clone_swap.hpp"
 #include "postgres/clone/repair.hpp"
 #include "postgres/format/member_mark.hpp"
-#include "postgres/server/server_limits.hpp"
+#include "postgres/server/control/limits.hpp"
 #include "protocol/state_codec.hpp"
 #include "released.hpp"
 #include "server/last_loss.hpp"

@@ -6,7 +6,7 @@ target_link_libraries(repld_sim_text PUBLIC repld_core_switches repld_options)
 add_library(repld_sim_engine STATIC
   ${PROJECT_SOURCE_DIR}/lib/postgres/archive/archive_order.cpp
   ${PROJECT_SOURCE_DIR}/lib/postgres/format/wal_file.cpp
-  ${PROJECT_SOURCE_DIR}/lib/postgres/server/start_plan.cpp
+  ${PROJECT_SOURCE_DIR}/lib/postgres/server/control/start_plan.cpp
   archive.cpp
   check_cascade.cpp
   check_healed.cpp

@@ -1,5 +1,5 @@
 // What may never be done to a server, and what must happen to each in the end.
-#include "postgres/server/start_plan.hpp"
+#include "postgres/server/control/start_plan.hpp"
 #include "world.hpp"
 
 namespace repld::sim {

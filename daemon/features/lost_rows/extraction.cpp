@@ -12,9 +12,9 @@
 #include "platform/unique_fd.hpp"
 #include "postgres/rewind/rewind_branch.hpp"
 #include "postgres/rewind/rewind_source.hpp"
+#include "postgres/server/control/unborn_timeline.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/server_files.hpp"
-#include "postgres/server/unborn_timeline.hpp"
 
 namespace repld::lost {
 namespace {

@@ -7,8 +7,8 @@
 #include <algorithm>
 
 #include "api/lost_values.hpp"
-#include "postgres/server/repair_session.hpp"
 #include "postgres/server/server_base.hpp"
+#include "postgres/server/session/repair_session.hpp"
 
 namespace repld::lost {
 namespace {

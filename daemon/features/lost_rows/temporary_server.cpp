@@ -14,10 +14,10 @@
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/format/data_mode.hpp"
+#include "postgres/server/control/limits.hpp"
 #include "postgres/server/programs.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/server_files.hpp"
-#include "postgres/server/server_limits.hpp"
 #include "process/proc_table.hpp"
 #include "process/runner.hpp"
 

@@ -6,8 +6,8 @@
 #include <string>
 
 #include "node/host.hpp"
+#include "postgres/server/control/kill.hpp"
 #include "postgres/server/server_controller.hpp"
-#include "postgres/server/server_kill.hpp"
 
 namespace repld::lost {
 

@@ -13,7 +13,7 @@
 #include "node/limits.hpp"
 #include "platform/boottime.hpp"
 #include "policy/successors.hpp"
-#include "postgres/server/start_gate.hpp"
+#include "postgres/server/control/start_gate.hpp"
 
 namespace repld {
 

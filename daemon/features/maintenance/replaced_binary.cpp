@@ -8,7 +8,7 @@
 #include "node/gather.hpp"
 #include "node/limits.hpp"
 #include "platform/boottime.hpp"
-#include "postgres/server/package_state.hpp"
+#include "postgres/server/control/package_state.hpp"
 #include "process/proc_table.hpp"
 
 namespace repld {

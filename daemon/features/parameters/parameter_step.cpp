@@ -8,7 +8,7 @@
 #include "features/parameters/parameter_policy.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/gate/gate_setting.hpp"
-#include "postgres/server/server_reload_errors.hpp"
+#include "postgres/server/session/reload_errors.hpp"
 #include "server/inspect/next_start.hpp"
 #include "server/inspect/parameter_values.hpp"
 

@@ -1,7 +1,7 @@
 #include "features/probes/upstream.hpp"
 
-#include "postgres/server/repair_session.hpp"
-#include "postgres/server/upstream_wal.hpp"
+#include "postgres/server/observe/upstream_wal.hpp"
+#include "postgres/server/session/repair_session.hpp"
 
 namespace repld {
 

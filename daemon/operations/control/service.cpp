@@ -12,7 +12,7 @@
 #include "operations/paused_server.hpp"
 #include "operations/rejoin/rejoin.hpp"
 #include "policy/advice.hpp"
-#include "postgres/server/start_gate.hpp"
+#include "postgres/server/control/start_gate.hpp"
 #include "server/inspect/server_facts.hpp"
 
 namespace repld {

@@ -16,7 +16,7 @@
 #include "operations/membership/entry.hpp"
 #include "operations/membership/leave.hpp"
 #include "operations/rejoin/clone.hpp"
-#include "postgres/server/slot_consumer.hpp"
+#include "postgres/server/observe/slot_consumer.hpp"
 #include "server/inspect/reach.hpp"
 #include "server/inspect/server_checks.hpp"
 #include "server/inspect/server_facts.hpp"

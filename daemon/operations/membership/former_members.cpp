@@ -7,7 +7,7 @@
 #include "node/gather.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
-#include "postgres/server/server_rule.hpp"
+#include "postgres/server/control/rule.hpp"
 
 namespace repld {
 

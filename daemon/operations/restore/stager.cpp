@@ -23,9 +23,9 @@
 #include "postgres/client/conninfo.hpp"
 #include "postgres/clone/clone_source.hpp"
 #include "postgres/format/controldata.hpp"
+#include "postgres/server/control/limits.hpp"
 #include "postgres/server/programs.hpp"
 #include "postgres/server/server_files.hpp"
-#include "postgres/server/server_limits.hpp"
 #include "process/runner.hpp"
 
 namespace repld {

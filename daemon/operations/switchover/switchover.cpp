@@ -18,7 +18,7 @@
 #include "operations/switchover/planned.hpp"
 #include "operations/switchover/switchover_target.hpp"
 #include "policy/verdicts.hpp"
-#include "postgres/server/start_gate.hpp"
+#include "postgres/server/control/start_gate.hpp"
 #include "report/explain/remedies.hpp"
 #include "server/inspect/server_facts.hpp"
 #include "server/server_host.hpp"

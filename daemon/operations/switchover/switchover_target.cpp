@@ -13,7 +13,7 @@
 #include "node/commit_waits.hpp"
 #include "node/limits.hpp"
 #include "policy/verdicts.hpp"
-#include "postgres/server/server_rule.hpp"
+#include "postgres/server/control/rule.hpp"
 #include "server/inspect/programs.hpp"
 #include "server/inspect/reach.hpp"
 #include "server/inspect/server_facts.hpp"

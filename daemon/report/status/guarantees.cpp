@@ -7,7 +7,7 @@
 #include "core/restored.hpp"
 #include "core/units.hpp"
 #include "policy/verdicts.hpp"
-#include "postgres/server/server_rule.hpp"
+#include "postgres/server/control/rule.hpp"
 #include "server/inspect/server_checks.hpp"
 #include "server/inspect/server_facts.hpp"
 

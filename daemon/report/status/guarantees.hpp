@@ -11,8 +11,8 @@
 #include "core/server.hpp"
 #include "node/health.hpp"
 #include "policy/snapshot.hpp"
-#include "postgres/server/server_reload_errors.hpp"
 #include "postgres/server/server_types.hpp"
+#include "postgres/server/session/reload_errors.hpp"
 #include "server/inspect/server_disks.hpp"
 
 namespace repld {

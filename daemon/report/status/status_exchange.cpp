@@ -14,7 +14,7 @@
 #include "node/reporting.hpp"
 #include "policy/advice.hpp"
 #include "policy/verdicts.hpp"
-#include "postgres/server/server_rule.hpp"
+#include "postgres/server/control/rule.hpp"
 #include "report/status/guarantees.hpp"
 #include "report/whatif/whatif.hpp"
 #include "version/version.hpp"

@@ -10,7 +10,7 @@
 
 #include "core/strings.hpp"
 #include "postgres/gate/gate_setting.hpp"
-#include "postgres/server/server_limits.hpp"
+#include "postgres/server/control/limits.hpp"
 
 namespace repld {
 

@@ -13,10 +13,10 @@
 #include "postgres/format/data_mode.hpp"
 #include "postgres/format/programs.hpp"
 #include "postgres/gate/gate_setting.hpp"
+#include "postgres/server/control/kill.hpp"
+#include "postgres/server/control/rule.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/server_files.hpp"
-#include "postgres/server/server_kill.hpp"
-#include "postgres/server/server_rule.hpp"
 #include "postgres/upgrade/seeded_copy.hpp"
 #include "postgres/upgrade/upgrade_conf.hpp"
 

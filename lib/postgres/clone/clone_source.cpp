@@ -6,7 +6,7 @@
 #include "platform/boottime.hpp"
 #include "platform/parse_number.hpp"
 #include "postgres/client/connection.hpp"
-#include "postgres/server/repair_session.hpp"
+#include "postgres/server/session/repair_session.hpp"
 
 namespace repld::postgres {
 namespace {

@@ -2,7 +2,7 @@
 
 #include "async/spawn.hpp"
 #include "postgres/client/connection.hpp"
-#include "postgres/server/repair_session.hpp"
+#include "postgres/server/session/repair_session.hpp"
 
 namespace repld::postgres {
 namespace {

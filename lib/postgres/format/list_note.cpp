@@ -4,7 +4,7 @@
 #include "postgres/format/data_mode.hpp"
 #include "postgres/format/member_mark.hpp"
 #include "postgres/format/settings_file.hpp"
-#include "postgres/server/server_rule.hpp"
+#include "postgres/server/control/rule.hpp"
 
 namespace repld::postgres {
 namespace {

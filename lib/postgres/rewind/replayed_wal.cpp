@@ -7,9 +7,9 @@
 #include "postgres/format/wal_file.hpp"
 #include "postgres/format/wal_scan.hpp"
 #include "postgres/rewind/rewind_source.hpp"
-#include "postgres/server/repair_session.hpp"
+#include "postgres/server/control/wal_salvage.hpp"
 #include "postgres/server/server_base.hpp"
-#include "postgres/server/wal_salvage.hpp"
+#include "postgres/server/session/repair_session.hpp"
 
 namespace repld::postgres {
 namespace {

@@ -14,10 +14,10 @@
 #include "postgres/rewind/rewind_marker.hpp"
 #include "postgres/rewind/rewind_plan.hpp"
 #include "postgres/rewind/rewind_run.hpp"
+#include "postgres/server/control/rule.hpp"
+#include "postgres/server/control/torn_record.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/server_files.hpp"
-#include "postgres/server/server_rule.hpp"
-#include "postgres/server/torn_record.hpp"
 
 namespace repld::postgres {
 namespace {

@@ -23,11 +23,11 @@
 #include "postgres/rewind/rewind_marker.hpp"
 #include "postgres/rewind/rewind_relay.hpp"
 #include "postgres/rewind/rewind_run.hpp"
-#include "postgres/server/repair_session.hpp"
+#include "postgres/server/observe/upstream_wal.hpp"
 #include "postgres/server/server.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/server_files.hpp"
-#include "postgres/server/upstream_wal.hpp"
+#include "postgres/server/session/repair_session.hpp"
 #include "process/runner.hpp"
 
 namespace repld::postgres {

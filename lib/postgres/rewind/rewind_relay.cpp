@@ -19,9 +19,9 @@
 #include "platform/os_error.hpp"
 #include "platform/unique_fd.hpp"
 #include "postgres/client/silence.hpp"
-#include "postgres/server/repair_session.hpp"
+#include "postgres/server/control/rule.hpp"
 #include "postgres/server/server_base.hpp"
-#include "postgres/server/server_rule.hpp"
+#include "postgres/server/session/repair_session.hpp"
 
 namespace repld::postgres {
 namespace {

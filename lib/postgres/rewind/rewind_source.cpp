@@ -3,8 +3,8 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "postgres/client/connection.hpp"
-#include "postgres/server/repair_session.hpp"
 #include "postgres/server/server_base.hpp"
+#include "postgres/server/session/repair_session.hpp"
 
 namespace repld::postgres {
 namespace {

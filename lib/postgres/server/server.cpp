@@ -6,10 +6,10 @@
 
 #include "async/disk_worker.hpp"
 #include "postgres/format/settings_file.hpp"
-#include "postgres/server/repair_session.hpp"
+#include "postgres/server/control/rule.hpp"
 #include "postgres/server/server_base.hpp"
-#include "postgres/server/server_rule.hpp"
 #include "postgres/server/server_state.hpp"
+#include "postgres/server/session/repair_session.hpp"
 #include "process/proc_table.hpp"
 
 namespace repld::postgres {

@@ -10,8 +10,8 @@
 #include "async/asio.hpp"
 #include "async/disk_worker.hpp"
 #include "platform/boottime.hpp"
+#include "postgres/server/control/kill.hpp"
 #include "postgres/server/postmaster.hpp"
-#include "postgres/server/server_kill.hpp"
 #include "postgres/server/server_types.hpp"
 
 namespace repld::postgres {

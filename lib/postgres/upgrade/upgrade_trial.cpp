@@ -15,8 +15,8 @@
 #include "postgres/client/connection.hpp"
 #include "postgres/clone/clone_backup.hpp"
 #include "postgres/clone/clone_source.hpp"
+#include "postgres/server/control/rule.hpp"
 #include "postgres/server/programs.hpp"
-#include "postgres/server/server_rule.hpp"
 #include "postgres/upgrade/upgrade_run.hpp"
 #include "process/runner.hpp"
 

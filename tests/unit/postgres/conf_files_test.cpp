@@ -6,7 +6,7 @@
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
 #include "postgres/format/settings_file.hpp"
-#include "postgres/server/server_limits.hpp"
+#include "postgres/server/control/limits.hpp"
 
 using namespace repld;
 using namespace repld::postgres;

@@ -1,4 +1,4 @@
-#include "postgres/server/server_watch.hpp"
+#include "postgres/server/observe/watch.hpp"
 
 #include <algorithm>
 #include <chrono>

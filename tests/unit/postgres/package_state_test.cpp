@@ -1,4 +1,4 @@
-#include "postgres/server/package_state.hpp"
+#include "postgres/server/control/package_state.hpp"
 
 #include <fcntl.h>
 #include <unistd.h>

@@ -9,7 +9,7 @@
 
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
-#include "postgres/server/server_kill.hpp"
+#include "postgres/server/control/kill.hpp"
 #include "process/child.hpp"
 #include "process/proc_table.hpp"
 

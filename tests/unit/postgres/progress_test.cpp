@@ -1,5 +1,5 @@
 // What counts as progress of a server's processes, and the estimate of a replay.
-#include "postgres/server/progress.hpp"
+#include "postgres/server/observe/progress.hpp"
 
 #include "catch.hpp"
 

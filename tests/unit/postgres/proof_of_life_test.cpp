@@ -1,5 +1,5 @@
 // Signs that prove that a server lives, and signs that do not.
-#include "postgres/server/proof_of_life.hpp"
+#include "postgres/server/observe/proof_of_life.hpp"
 
 #include "catch.hpp"
 

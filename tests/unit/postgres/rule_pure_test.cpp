@@ -1,10 +1,10 @@
 // Decisions of the commit rule that need no server.
 #include "server_fixture.hpp"
 
-#include "postgres/server/server_reload.hpp"
-#include "postgres/server/server_rule.hpp"
-#include "postgres/server/server_slots.hpp"
+#include "postgres/server/control/rule.hpp"
+#include "postgres/server/control/slots.hpp"
 #include "postgres/server/server_title.hpp"
+#include "postgres/server/session/reload.hpp"
 
 using namespace repld;
 using namespace repld::postgres;

@@ -1,7 +1,7 @@
 // A report on a standby holds replay up (max_standby_streaming_delay); a promotion does not wait.
 #include "held_process.hpp"
 
-#include "postgres/server/replay_conflicts.hpp"
+#include "postgres/server/observe/replay_conflicts.hpp"
 
 using namespace repld;
 using namespace repld::testing;

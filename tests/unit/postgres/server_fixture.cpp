@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "platform/boottime.hpp"
-#include "postgres/server/server_kill.hpp"
+#include "postgres/server/control/kill.hpp"
 #include "process/runner.hpp"
 
 namespace repld::testing {

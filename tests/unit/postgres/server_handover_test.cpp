@@ -4,8 +4,8 @@
 #include "held_process.hpp"
 
 #include "postgres/format/settings_file.hpp"
+#include "postgres/server/control/kill.hpp"
 #include "postgres/server/postmaster.hpp"
-#include "postgres/server/server_kill.hpp"
 #include "process/proc_table.hpp"
 
 using namespace repld;

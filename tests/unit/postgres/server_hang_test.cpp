@@ -7,9 +7,9 @@
 
 #include "held_process.hpp"
 
+#include "postgres/server/control/kill.hpp"
+#include "postgres/server/control/stop.hpp"
 #include "postgres/server/server_files.hpp"
-#include "postgres/server/server_kill.hpp"
-#include "postgres/server/server_stop.hpp"
 
 using namespace repld;
 using namespace repld::testing;

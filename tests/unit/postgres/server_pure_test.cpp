@@ -7,8 +7,8 @@
 
 #include "platform/files.hpp"
 #include "postgres/format/settings_file.hpp"
+#include "postgres/server/observe/position.hpp"
 #include "postgres/server/server_files.hpp"
-#include "postgres/server/server_position.hpp"
 #include "postgres/server/server_title.hpp"
 
 using namespace repld;

@@ -2,8 +2,8 @@
 #include "held_process.hpp"
 #include "postgres/archive/archive_status.hpp"
 #include "postgres/format/wal_file.hpp"
-#include "postgres/server/torn_record.hpp"
-#include "postgres/server/wal_salvage.hpp"
+#include "postgres/server/control/torn_record.hpp"
+#include "postgres/server/control/wal_salvage.hpp"
 
 using namespace repld;
 using namespace repld::testing;

@@ -6,7 +6,7 @@
 #include "platform/boottime.hpp"
 #include "postgres/rewind/rewind.hpp"
 #include "postgres/rewind/rewind_slot.hpp"
-#include "postgres/server/slot_consumer.hpp"
+#include "postgres/server/observe/slot_consumer.hpp"
 
 using namespace repld;
 using namespace repld::testing;

@@ -7,7 +7,7 @@
 
 #include "platform/boottime.hpp"
 #include "postgres/format/settings_file.hpp"
-#include "postgres/server/server_kill.hpp"
+#include "postgres/server/control/kill.hpp"
 
 using namespace repld;
 using namespace repld::testing;

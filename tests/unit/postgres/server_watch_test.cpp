@@ -6,7 +6,7 @@
 
 #include "catch.hpp"
 #include "held_process.hpp"
-#include "postgres/server/server_kill.hpp"
+#include "postgres/server/control/kill.hpp"
 #include "process/proc_table.hpp"
 #include "slow_to_exit.hpp"
 

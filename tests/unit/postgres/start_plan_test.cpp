@@ -1,5 +1,5 @@
 // Every combination of facts and failures that a start can meet.
-#include "postgres/server/start_plan.hpp"
+#include "postgres/server/control/start_plan.hpp"
 
 #include <algorithm>
 #include <vector>

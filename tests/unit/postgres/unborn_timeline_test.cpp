@@ -1,5 +1,5 @@
 // A promotion whose process dies between the history file and the first record of the new timeline.
-#include "postgres/server/unborn_timeline.hpp"
+#include "postgres/server/control/unborn_timeline.hpp"
 
 #include <fstream>
 #include <iterator>

@@ -1,4 +1,4 @@
-#include "postgres/server/walsender_room.hpp"
+#include "postgres/server/session/walsender_room.hpp"
 
 #include "catch.hpp"
 
