@@ -89,9 +89,9 @@ task<result<void>> pause_for_work(const node_services& node, pause_note note,
     if (done || done.error().code != errc::timed_out) co_return done;
     node.events.log.warning(
         fmt::format("waiting for a majority to confirm the pause: {}", note.reason));
-    while (!node.host.stopped()) {
+    for (;;) {
         const bool settled = co_await earlier_changes_are_settled(node, note);
-        if (settled) break;
+        if (settled || node.host.stopped()) break;
         const auto waits = judge_pause_wait(!wanted || wanted(), platform::boot_now() - asked);
         if (waits == pause_wait::called_off)
             co_return error{errc::refused, "cancelled by an operator"};

@@ -9,7 +9,6 @@
 #include "node/scheduler.hpp"
 #include "postgres/gate/gate_decision.hpp"
 #include "server/server_context.hpp"
-#include "server/task_lane.hpp"
 
 namespace repld {
 
@@ -17,8 +16,8 @@ class archive_gate {
 public:
     // The references outlive this object.
     archive_gate(postgres::server_controller& server, const server_host_context& context,
-                 const postgres::observation& last, const task_lane& tasks)
-        : server_(server), context_(context), last_(last), tasks_(tasks) {}
+                 const postgres::observation& last)
+        : server_(server), context_(context), last_(last) {}
 
     void add_jobs(scheduler& jobs);
     void start();
@@ -53,7 +52,6 @@ private:
     postgres::server_controller& server_;
     const server_host_context& context_;
     const postgres::observation& last_;
-    const task_lane& tasks_;
     async::disk_worker disk_{};
 
     std::uint64_t started_ = 0;  // this process, in clock ticks

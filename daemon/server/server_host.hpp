@@ -129,7 +129,7 @@ private:
     task_lane tasks_;
     server_rejoin rejoin_;
     origin_check origin_{server_, context_, tasks_};
-    archive_gate archive_gate_{server_, context_, last_, tasks_};
+    archive_gate archive_gate_{server_, context_, last_};
     gap_watch gaps_{server_, context_};
     left_wal left_wal_;
     timeline_checkpoint checkpoint_;

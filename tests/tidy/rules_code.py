@@ -3,9 +3,10 @@ import ast
 import functools
 import collections
 import re
+from collections.abc import Iterator
 
 import cpp_text
-from tree import CPP, Finding
+from tree import CPP, Finding, Tree
 
 PROGRAMS = ("lib/", "daemon/", "cli/")
 INCLUDE = re.compile(r'\s*#\s*include\s*(?P<open>["<])(?P<name>[^">]+)[">]')
@@ -39,6 +40,11 @@ SERVER_BORROWERS = (
     # within the core's rejoin and promotion
     "daemon/features/lost_rows/extraction.hpp", "daemon/features/lost_rows/temporary_server.hpp", "daemon/features/slots/slot_promotion.",
 )
+
+FEATURE_INCLUDES = {("maintenance", "archive"), ("maintenance", "poolers"), ("peers", "security"), ("probes", "security"),
+                    ("probes", "slots")}
+DAEMON_LOOP = re.compile(r"while \(![\w.>-]*stopped(?:_|\(\))\)|\bbeat\.(?:next|within)\(")
+OBSERVATION_LOOP = {"daemon/server/server_observation.cpp"}  # it feeds the core
 
 SESSION_HEADERS = ("postgres/server/server_link.hpp", "postgres/server/server_state.hpp")
 FAILOVER_QUERIERS = ("daemon/server/", "daemon/features/slots/slot_promotion.cpp")
@@ -166,18 +172,29 @@ def daemon_has_layers(tree):
     """A directory of daemon includes only those of a lower layer, by the table in daemon/README.md."""
     readme = "daemon/README.md"
     rows = re.findall(r"^\| (\d+) \| \[(\w+)\]", tree.text(readme) if tree.exists(readme) else "", re.M)
-    layers = {directory: int(layer) for layer, directory in rows}
+    layers = {directory: int(layer) for layer, directory in rows} | {"helpers": 0}
     for path in tree.having(CPP, ["daemon/"]):
-        own, _, below = path.removeprefix("daemon/").partition("/")
-        if not below or own in ("gate", "guard"):
-            continue
-        if own not in layers:
+        own, *below = path.split("/")[1:]
+        if below and own not in layers:
             yield Finding(path, 1, "daemon-layers", f"daemon/{own} has no layer in {readme}")
+        elif below:
+            for line, _, name in includes(tree, path):
+                target, *inside = name.split("/")
+                if target != own and target in layers and not 0 < layers[target] < layers[own]:
+                    yield Finding(path, line, "daemon-layers", f'daemon/{own} may not include "{name}"; see {readme}')
+                if target == own == "features" and inside[0] != below[0] and (below[0], inside[0]) not in FEATURE_INCLUDES:
+                    yield Finding(path, line, "daemon-layers", f'feature {below[0]} may not include "{name}"')
+
+
+def background_work_is_scheduled(tree: Tree) -> Iterator[Finding]:
+    """No loop runs until the daemon stops, and features own no timer."""
+    for path in tree.having(CPP, ["daemon/features/", "daemon/report/", "daemon/policy/", "daemon/operations/", "daemon/server/"]):
+        if path in OBSERVATION_LOOP:
             continue
-        for line, _, name in includes(tree, path):
-            target = name.split("/")[0]
-            if target != own and layers.get(target, 0) >= layers[own]:
-                yield Finding(path, line, "daemon-layers", f'daemon/{own} may not include "{name}"; see {readme}')
+        waits_only = path.startswith(("daemon/operations/", "daemon/server/"))
+        for line, text in tree.lines(path):
+            if DAEMON_LOOP.search(text) or (not waits_only and "steady_timer" in text):
+                yield Finding(path, line, "own-loop", "declare a job (daemon/node/scheduler.hpp), or wait with async::delay()")
 
 
 def _reachable(edges, start):
@@ -278,4 +295,4 @@ def long_functions(tree):
 RULES = [core_is_pure, node_has_one_door, server_has_one_owner, includes_go_one_way, daemon_has_layers,
          programs_are_apart, asio_has_one_door, forbidden_calls, awaits_stand_apart, headers_have_pragma_once,
          lines_fit, files_are_short, functions_are_short, wording_decides_nothing, repairs_have_one_adviser,
-         failover_has_its_own_session, causes_are_not_strings]
+         background_work_is_scheduled, failover_has_its_own_session, causes_are_not_strings]

@@ -58,6 +58,18 @@ class Code(RuleTest):
         self.write("daemon/features/probes/a.cpp", '#include "postgres/server/server_link.hpp"\nserver.query_value(sql);\ns.failover_query(sql);\n')
         self.assertEqual(self.found(rules_code.failover_has_its_own_session), ["daemon/features/probes/a.cpp:1", "daemon/features/probes/a.cpp:3"])
 
+    def test_features_have_no_loop_or_timer(self):
+        self.write("daemon/features/a/a.cpp", "while (!node_.host.stopped()) {\nasio::steady_timer timer_;\nwhile (!done && !host_.stopped()) {\n")
+        self.write("daemon/operations/b.cpp", "asio::steady_timer limit;\nco_await host.beat.next(limit, interval);\n")
+        self.assertEqual(self.found(rules_code.background_work_is_scheduled),
+                         ["daemon/features/a/a.cpp:1", "daemon/features/a/a.cpp:2", "daemon/operations/b.cpp:2"])
+
+    def test_features_include_each_other_only_as_listed(self):
+        self.write("daemon/README.md", "| 1 | [node](node/README.md) |\n| 2 | [features](features/README.md) |\n")
+        self.write("daemon/features/probes/a.cpp", "".join(f'#include "features/{each}/a.hpp"\n' for each in ("probes", "slots", "hooks")))
+        self.write("daemon/helpers/gate/a.cpp", '#include "node/host.hpp"\n')
+        self.assertEqual(self.found(rules_code.daemon_has_layers), ["daemon/features/probes/a.cpp:3", "daemon/helpers/gate/a.cpp:1"])
+
     def test_folders_of_lib_form_no_cycle(self):
         self.write("lib/storage/a.hpp", '#include "process/b.hpp"\n')
         self.write("lib/process/b.hpp", '#include "async/spawn.hpp"\n')
@@ -67,14 +79,14 @@ class Code(RuleTest):
         self.assertEqual(self.found(rules_code.includes_go_one_way), ["lib/process/b.hpp:2", "lib/storage/a.hpp:1"])
 
     def test_directories_of_the_daemon_include_lower_layers_only(self):
-        self.write("daemon/README.md", "| 1 | [services](x) |\n| 2 | [slots](x) |\n| 2 | [hooks](x) |\n")
-        self.write("daemon/features/slots/a.cpp", '#include "slots/a.hpp"\n#include "services/b.hpp"\n')
+        self.write("daemon/README.md", "| 1 | [node](x) |\n| 2 | [policy](x) |\n| 2 | [server](x) |\n")
+        self.write("daemon/policy/a.cpp", '#include "policy/a.hpp"\n#include "node/b.hpp"\n')
         self.assertEqual(self.found(rules_code.daemon_has_layers), [])
-        self.write("daemon/features/hooks/c.hpp", '#include "slots/a.hpp"\n')
-        self.write("daemon/node/b.hpp", '\n#include "slots/a.hpp"\n')
+        self.write("daemon/server/c.hpp", '#include "policy/a.hpp"\n')
+        self.write("daemon/node/b.hpp", '\n#include "policy/a.hpp"\n')
         self.write("daemon/unlisted/d.hpp", "\n")
         self.assertEqual(sorted(self.found(rules_code.daemon_has_layers)),
-                         ["daemon/features/hooks/c.hpp:1", "daemon/node/b.hpp:2", "daemon/unlisted/d.hpp:1"])
+                         ["daemon/node/b.hpp:2", "daemon/server/c.hpp:1", "daemon/unlisted/d.hpp:1"])
 
     def test_net_and_postgres_are_apart(self):
         self.write("lib/async/asio.hpp", "\n")
