@@ -198,7 +198,7 @@ void file_watch::take(const result<config::host_config>& fresh) {
     if (!wrong.empty()) {
         here_.log.error(fmt::format(
             "configuration was not reloaded; the previous one remains in effect: {}", wrong));
-        timer_.cancel();  // people are told at once
+        job_.wake();  // people are told at once
         return;
     }
     here_.use_reloaded(*fresh);
@@ -224,7 +224,7 @@ void file_watch::take(const result<config::host_config>& fresh) {
             ? "configuration reloaded"
             : fmt::format("configuration reloaded; these changes require a restart of repld: {}",
                           later));
-    timer_.cancel();  // certificates may have been renewed, too
+    job_.wake();  // certificates may have been renewed, too
 }
 
 }  // namespace repld
