@@ -635,8 +635,7 @@ task<result<void>> upgrade_operation::start_server(std::uint64_t system_identifi
         co_return error{errc::needs_person,
                         fmt::format("{} is now the primary",
                                     node_.cluster.quoted_name(node_.cluster.leader()))};
-    postgres::local_server& instance = server_.instance();
-    auto seen = co_await instance.observe(look_limit);
+    auto seen = co_await server_.observe();
     // A server that this daemon has not stopped may be the right one, so wait until that is known.
     const boot_time deadline = platform::boot_now() + agree_limit;
     while (!stopped_at_ && (seen.core.state == server_state::unknown ||
@@ -644,7 +643,7 @@ task<result<void>> upgrade_operation::start_server(std::uint64_t system_identifi
         if (platform::boot_now() >= deadline)
             co_return error{errc::needs_person, "PostgreSQL is not responding"};
         co_await async::delay(agree_interval);
-        seen = co_await instance.observe(look_limit);
+        seen = co_await server_.observe();
     }
     // A server that this daemon has told to stop may be about to.
     const bool running = !stopped_at_ && seen.core.state == server_state::primary &&

@@ -41,6 +41,5 @@ private:
     kept_link& link_;
     config_repair& repair_;
 };
-};
 
 }  // namespace repld::postgres
