@@ -215,7 +215,8 @@ std::vector<diagnostic> node_parts::host_troubles() const {
         all.push_back({fmt::format("repld cannot log in to PostgreSQL: {}", server->login().text),
                        server->login().hint,
                        {},
-                       server->login().cause});
+                       server->login().cause == error_kind::other ? error_kind::login_rejected
+                                                                  : server->login().cause});
     if (!login.entry_trouble().empty())
         all.push_back({login.entry_trouble(), "Check repld.yaml on that node."});
     if (!core.core().view().state_written)

@@ -15,6 +15,12 @@ bool refuses_login(error_kind kind) {
     return kind == error_kind::login_rejected || kind == error_kind::too_many_connections;
 }
 
+// A failure of another known kind, such as a full disk, is a finding in its own right.
+bool follows_from_login(const diagnostic& failure) {
+    return failure.check.traits().follows_from(api::root_cause::local_login) &&
+           (failure.cause == error_kind::other || refuses_login(failure.cause));
+}
+
 }  // namespace
 
 health_monitor::health_monitor(logging::logger& log, std::function<boot_time()> clock)
@@ -77,10 +83,7 @@ std::vector<diagnostic> health_monitor::from_sources() const {
 std::vector<diagnostic> health_monitor::problems() const {
     const boot_time now = clock_();
     std::vector<diagnostic> all = from_sources();
-    // Whatever needs a session then fails with the same error.
-    std::optional<error_kind> refused_logins;
-    for (const diagnostic& each : all)
-        if (refuses_login(each.cause)) refused_logins = each.cause;
+    const bool cannot_log_in = std::ranges::any_of(all, refuses_login, &diagnostic::cause);
     for (const auto& [source, found] : findings_) {
         all.insert(all.end(), found.begin(), found.end());
         if (const auto due = overdue_at_.find(source);
@@ -90,7 +93,7 @@ std::vector<diagnostic> health_monitor::problems() const {
         }
     }
     for (const auto& [name, one] : failures_) {
-        const bool is_explained = refused_logins && one.problem.cause == *refused_logins;
+        const bool is_explained = cannot_log_in && follows_from_login(one.problem);
         if (one.last - one.first >= grace && !one.has_expired(now) && !is_explained)
             all.push_back(one.problem);
     }

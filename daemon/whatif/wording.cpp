@@ -323,8 +323,11 @@ bool is_cause_of(const cluster_state& state, const diagnostic& found, const api:
         case loss_obstacle::none: return is_any({cause_id::durability, cause_id::synchronous});
         case loss_obstacle::paused: return is_any({cause_id::pause, cause_id::operation});
         case loss_obstacle::no_primary:
-            return is_any(
-                {cause_id::primary, cause_id::lease, cause_id::voters, cause_id::operation});
+            // Without a session, the position of the primary is not known.
+            return is_any({cause_id::primary, cause_id::lease, cause_id::voters,
+                           cause_id::operation}) ||
+                   (node != nullptr && node->id == state.leader &&
+                    is_any({cause_id::configuration}));
         case loss_obstacle::no_majority:
             return is_any({cause_id::voters, cause_id::state_directory});
         case loss_obstacle::slow_link: return is_any({cause_id::latency});

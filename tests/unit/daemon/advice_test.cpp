@@ -51,7 +51,7 @@ TEST_CASE_METHOD(advice_fixture, "successors: the best first, and none that coul
         depend_on_n2();
     }
     SECTION("no guard") {
-        statuses[3].takeover->push_back({api::obstacle_cause::guard, "", "guard"});
+        statuses[3].takeover->push_back({api::obstacle_cause::guard, "", cause_id::guard});
     }
     CHECK(able(handover::planned) == ids{2});
     CHECK(able(handover::failover) == ids{2});

@@ -2,6 +2,7 @@
 // limited time.
 #include <spdlog/fmt/fmt.h>
 
+#include "api/checks.hpp"
 #include "catch.hpp"
 #include "doctor/doctor_checks.hpp"
 #include "status/cluster_show.hpp"
@@ -194,7 +195,7 @@ TEST_CASE_METHOD(severity_fixture, "a reboot is a problem if it leaves no standb
 
 TEST_CASE_METHOD(severity_fixture, "a primary that stops without a successor is not excused") {
     statuses[1].shutting_down = true;
-    statuses[1].commits->push_back({api::obstacle_cause::server_down, "down", "lease"});
+    statuses[1].commits->push_back({api::obstacle_cause::server_down, "down", cause_id::lease});
     pass(1s);
     expect(1, "lease", severity_level::critical);
 }
@@ -270,7 +271,8 @@ TEST_CASE("a full disk names the archiver, and its effects do not repeat its err
     disk.has_wal = true;
     std::vector<diagnostic> all = judge_disks({disk}, 0, 40);
     for (const char* check : {"start", "rejoin"})
-        all.push_back({fmt::format("could not {}: No space left", check), "", check});
+        all.push_back(
+            {fmt::format("could not {}: No space left", check), "", reported_cause::named(check)});
     keep_root_causes(all);
     REQUIRE(all.size() == 1);
     CHECK_THAT(all[0].text, Catch::Contains("archive_command"));

@@ -228,7 +228,7 @@ TEST_CASE("a running daemon's own report is not folded like a dead host") {
         return api::encode(report)["warnings"].dump();
     };
     node_status n1 = *board.find(1);
-    n1.troubles.push_back({"its address has changed", "", "daemon"});
+    n1.troubles.push_back({"its address has changed", "", cause_id::daemon});
     board.put(n1, boot_time{10s});
     node_status n2 = *board.find(2);
     n2.streaming = false;

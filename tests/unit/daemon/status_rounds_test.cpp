@@ -62,7 +62,7 @@ TEST_CASE("status rounds: everybody hears of a change, once") {
     node_status own = word_of(2);
     rounds.told_all(own, first_round);
     CHECK(rounds.due(own, s, first_round + 1s) == told_ids{1});
-    own.troubles.push_back({"a wrong file", "", ""});
+    own.troubles.push_back({"a wrong file", "", {}});
     CHECK(rounds.due(own, s, first_round + 2s) == told_ids{1, 3, 9});
     CHECK(rounds.due(own, s, first_round + 3s) == told_ids{1});
     own.streaming = true;

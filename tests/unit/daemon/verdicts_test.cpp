@@ -52,7 +52,7 @@ std::vector<verdict_case> commit_cases() {
         {"wal_stalled", true, [](auto& n) { n.seen.flush_stall = 5s; }},
         {"wraparound", true,
          [](auto& n) {
-             n.status.troubles = {{"", "", "metadata", error_kind::wraparound}};
+             n.status.troubles = {{"", "", cause_id::metadata, error_kind::wraparound}};
          }},
         {"disk_full", true, [](auto& n) { n.seen.fault = error_kind::disk_full; }},
         {"damaged", true, [](auto& n) { n.seen.fault = error_kind::data_damaged; }},
@@ -89,7 +89,7 @@ std::vector<verdict_case> takeover_cases() {
         {"damaged", false, [](auto& n) { n.seen.fault = error_kind::data_damaged; }},
         {"disk_full", false,
          [](auto& n) {
-             n.status.troubles = {{"full", "", "disk"}};
+             n.status.troubles = {{"full", "", cause_id::disk}};
          }},
         {"other", false, [](auto& n) { n.view.why_not_candidate = "its state"; }},
     };
