@@ -105,5 +105,6 @@ TEST_CASE("a rejected login is reported without the activities that it fails") {
     REQUIRE(f.health.problems().size() == 2);
     CHECK(f.health.problems().back().check.name() == "http");
     login.clear();
-    CHECK(f.health.problems().back().check.name() == "slots");
+    REQUIRE(f.health.problems().size() == 2);
+    CHECK(f.health.problems().front().check.name() == "slots");
 }

@@ -68,11 +68,15 @@ struct severity_fixture : test::status_fixture {
             if (other != id) examined.reports[other].server.limits.emplace();  // it answers
         }
         const auto all = present_findings(examined, run_doctor_checks(examined));
-        CHECK(std::ranges::any_of(all, [&](const api::doctor_finding& each) {
-            const auto received = api::decode<api::doctor_finding>(api::encode(each)).value();
-            return received.node == name && received.severity == wanted &&
-                   (received.check.name() == check || received.check.name() == "server");
-        }));
+        // These sparse reports give `doctor` other findings on every node.
+        const api::cause_traits& cause = api::traits_of(reported_cause::named(check).id());
+        const bool is_explained = cause.follows_from(api::root_cause::any_on_node) ||
+                                  cause.follows_from(api::root_cause::any_on_peer);
+        CHECK(is_explained != std::ranges::any_of(all, [&](const api::doctor_finding& each) {
+                  const auto received = api::decode<api::doctor_finding>(api::encode(each)).value();
+                  return received.node == name && received.severity == wanted &&
+                         (received.check.name() == check || received.check.name() == "server");
+              }));
 
         CHECK(health_of(id) == (!counts                             ? api::check_level::ok
                                 : wanted == severity_level::problem ? api::check_level::warning
