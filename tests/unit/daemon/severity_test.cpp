@@ -2,6 +2,7 @@
 // limited time.
 #include <spdlog/fmt/fmt.h>
 
+#include "api/checks.hpp"
 #include "catch.hpp"
 #include "policy/root_causes.hpp"
 #include "report/doctor/doctor_checks.hpp"
@@ -67,11 +68,15 @@ struct severity_fixture : test::status_fixture {
             if (other != id) examined.reports[other].server.limits.emplace();  // it answers
         }
         const auto all = present_findings(examined, run_doctor_checks(examined));
-        CHECK(std::ranges::any_of(all, [&](const api::doctor_finding& each) {
-            const auto received = api::decode<api::doctor_finding>(api::encode(each)).value();
-            return received.node == name && received.severity == wanted &&
-                   (received.check.name() == check || received.check.name() == "server");
-        }));
+        // These sparse reports give `doctor` other findings on every node.
+        const api::cause_traits& cause = api::traits_of(reported_cause::named(check).id());
+        const bool is_explained = cause.follows_from(api::root_cause::any_on_node) ||
+                                  cause.follows_from(api::root_cause::any_on_peer);
+        CHECK(is_explained != std::ranges::any_of(all, [&](const api::doctor_finding& each) {
+                  const auto received = api::decode<api::doctor_finding>(api::encode(each)).value();
+                  return received.node == name && received.severity == wanted &&
+                         (received.check.name() == check || received.check.name() == "server");
+              }));
 
         CHECK(health_of(id) == (!counts                             ? api::check_level::ok
                                 : wanted == severity_level::problem ? api::check_level::warning
@@ -194,7 +199,7 @@ TEST_CASE_METHOD(severity_fixture, "a reboot is a problem if it leaves no standb
 
 TEST_CASE_METHOD(severity_fixture, "a primary that stops without a successor is not excused") {
     statuses[1].shutting_down = true;
-    statuses[1].commits->push_back({api::obstacle_cause::server_down, "down", "lease"});
+    statuses[1].commits->push_back({api::obstacle_cause::server_down, "down", cause_id::lease});
     pass(1s);
     expect(1, "lease", severity_level::critical);
 }
@@ -270,7 +275,8 @@ TEST_CASE("a full disk names the archiver, and its effects do not repeat its err
     disk.has_wal = true;
     std::vector<diagnostic> all = judge_disks({disk}, 0, 40);
     for (const char* check : {"start", "rejoin"})
-        all.push_back({fmt::format("could not {}: No space left", check), "", check});
+        all.push_back(
+            {fmt::format("could not {}: No space left", check), "", reported_cause::named(check)});
     keep_root_causes(all);
     REQUIRE(all.size() == 1);
     CHECK_THAT(all[0].text, Catch::Contains("archive_command"));
