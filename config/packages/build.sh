@@ -48,6 +48,8 @@ build_deb() {
     rm -rf "$work" "$into"/*.deb
     mkdir -p "$work"
     cp -r $here/debian $here/before-removal "$work"
+    { $here/complete-before-upgrade.sh "$REPLD_BUILD/cli/replctl"; echo '#DEBHELPER#'; } >"$work/debian/repld.preinst"
+    cp "$work/debian/repld.preinst" "$work/debian/repld-witness.preinst"
     { cat LICENSE; echo; cat NOTICES; } >"$work/debian/copyright"
     cat >"$work/debian/changelog" <<CHANGES
 repld ($version${moment:++$moment}) unstable; urgency=medium

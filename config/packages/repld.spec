@@ -4,13 +4,14 @@
 %global debug_package %{nil}
 %global _build_id_links none
 %global units /usr/lib/systemd/system
+%global before_upgrade %{_topdir}/before-upgrade
 
 Name: repld
 Version: %{repld_version}
 Release: %{repld_release}%{?dist}
 Summary: Failover manager for PostgreSQL
 License: PostgreSQL AND MIT AND BSD-3-Clause AND BSL-1.0 AND LGPL-2.1-or-later AND GPL-3.0-or-later WITH GCC-exception-3.1
-Requires(pre): shadow-utils
+Requires(pre): shadow-utils coreutils gawk gzip sed
 Recommends: sudo
 Conflicts: repld-witness
 
@@ -25,7 +26,7 @@ a repld.yaml and its units are enabled.
 
 %package -n repld-witness
 Summary: Failover manager for PostgreSQL, witness
-Requires(pre): shadow-utils
+Requires(pre): shadow-utils coreutils gawk gzip sed
 Conflicts: repld
 
 %description -n repld-witness
@@ -59,6 +60,9 @@ for program in repld repld-gate repld-guard replctl; do
     objcopy --strip-all --add-gnu-debuglink="$symbols" %{buildroot}/usr/bin/$program
 done
 install -D -m 0755 %{repld_source}/config/packages/before-removal %{buildroot}/usr/share/repld/before-removal
+# rpm appends this file to each package's own lines, and expands macros in it.
+%{repld_source}/config/packages/complete-before-upgrade.sh %{buildroot}/usr/bin/replctl >"%{before_upgrade}"
+sed -i 's/%%/%%%%/g' "%{before_upgrade}"
 # This drop-in replaces ExecStop= with Debian's command, and Red Hat has a postgresql@.service too.
 rm -r "%{buildroot}%{units}/postgresql@.service.d"
 # PGDG's units, and the one of Red Hat's own packages.
@@ -67,7 +71,7 @@ for unit in postgresql postgresql-13 postgresql-14 postgresql-15 postgresql-16 p
         -t %{buildroot}%{units}/$unit.service.d
 done
 
-%pre
+%pre -f %{before_upgrade}
 # The same user that PostgreSQL's packages make.
 getent group postgres >/dev/null || groupadd -r -g 26 -o postgres
 getent passwd postgres >/dev/null ||
@@ -97,7 +101,7 @@ fi
 systemctl daemon-reload >/dev/null 2>&1 || :
 [ $1 = 0 ] || systemctl try-restart repld-guard repld 'repld-guard@*' 'repld@*' >/dev/null 2>&1 || :
 
-%pre -n repld-witness
+%pre -n repld-witness -f %{before_upgrade}
 getent passwd repld >/dev/null || useradd -r -U -M -d /var/lib/repld -s /sbin/nologin repld
 
 %post -n repld-witness
