@@ -46,7 +46,7 @@ def join_n3(trio):
     ("parameters.md#change-a-parameter-on-all-nodes", "n1"),
     ("security.md#rotate-the-cluster-key", "n1"),
     ("upgrade.md#postgresql-minor-version", "n2"),
-    ("upgrade.md#repld", "n1"),
+    ("upgrade.md#node-by-node", "n1"),
 ])
 def test_commands_that_leave_a_healthy_cluster(trio, section, host):
     trio.n1.write("/srv/FILE", "another password\n")
