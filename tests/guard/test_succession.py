@@ -1,6 +1,5 @@
 """One guard replaces another (R30). REPLD_RELEASED names the programs of the previous release."""
 import os
-import pathlib
 import re
 import shutil
 import signal

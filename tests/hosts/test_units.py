@@ -1,6 +1,4 @@
 """repld's own units: restarts, needrestart, status, the watchdog, invalid files, several clusters on one host."""
-import os
-import shutil
 import time
 
 import pytest
@@ -8,7 +6,6 @@ import pytest
 from booted import PATIENCE, wait_for
 from cluster import DATA, PG, postmaster
 from conftest import with_all
-from lab.lab import find_program
 
 
 def show(host, unit, name):

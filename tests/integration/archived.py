@@ -23,14 +23,21 @@ def has_segment(path, name):
     return os.path.exists(file) and os.path.getsize(file) == SEGMENT_BYTES
 
 
-def build(lab, data=3, wrap=str, **settings):
-    """The manual's archive_command, on a folder that all hosts share; it fails while the file `down` is there. The folder
-    `offered` has the checksums of all that it was called for. `wrap` changes restore_command."""
+def archiving(lab, wrap=str):
+    """Server settings with the manual's archive_command, on a folder that all hosts share; it fails while the file `down` is there.
+    The folder `offered` has the checksums of all that it was called for. `wrap` changes restore_command."""
     archive, offered = folder(lab, "archive"), folder(lab, "offered")
     command = (f"test ! -f {lab.dir}/down && echo $(sha256sum < %p) $PWD >> {offered}/%f && "
                f"test ! -f {archive}/%f && {copy_whole(archive)}")
-    lab.build(data=data, witness=True, settings_={**SETTINGS, **settings}, options={"postgres": {
-        "archive_mode": "on", "archive_command": f"'{command}'", "restore_command": f"'{wrap(f'cp {archive}/%f %p')}'"}})
+    return {"archive_mode": "on", "archive_command": f"'{command}'", "restore_command": f"'{wrap(f'cp {archive}/%f %p')}'"}
+
+
+def build(lab, data=3, wrap=str, **settings):
+    lab.build(data=data, witness=True, settings_={**SETTINGS, **settings}, options={"postgres": archiving(lab, wrap)})
+    take_backup(lab)
+
+
+def take_backup(lab):
     primary = lab.primary()
     primary.sql("create table kept (n int)")
     primary.pg("pg_basebackup", "-d", primary.local_dsn, "-D", os.path.join(lab.dir, "backup"), "-c", "fast", "-X", "fetch")

@@ -11,7 +11,6 @@ import pytest
 
 from conftest import SETTINGS, Shelf, needs_product
 from lab import http, settings, without_call
-from lab.lab import wait_for
 from lab.pki import Site
 
 

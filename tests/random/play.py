@@ -503,8 +503,7 @@ class Play:
 
     def _check_archive(self, patience):
         """The verdict becomes "yes", after a new base backup if repld asks for one, and the backup then restores."""
-        self._heal(lambda: "" if self.stage.verdict() == "yes" or not self.stage.gives_verdicts
-                   else f"the archive's verdict is {self.stage.verdicts[-1:]}")
+        self._heal(lambda: "" if self.stage.verdict() == "yes" else f"the archive's verdict is {self.stage.verdicts[-1:]}")
         self.stage.verdicts = []
         self.counts["restores"] += 1
         self._restore("the archive", "base", self.stage.tool, patience)

@@ -51,7 +51,6 @@ class Stage(contextlib.ExitStack):
         self.tool, self.verdicts = archives.TOOLS[layout.archive or "cp"](self.archive), []
         self.lease = float(layout.settings.get("lease_duration", "6s").removesuffix("s"))
         self.rogues = []   # (node, from, until) of promotions by hand
-        self.gives_verdicts = False   # release 0.4 does not
 
     def _folder(self, name):
         path = os.path.join(self.lab.dir, name)
@@ -226,7 +225,6 @@ class Stage(contextlib.ExitStack):
             with contextlib.suppress(ValueError, KeyError, RuntimeError):
                 found = self.lab[name].replctl("node", "status", form="json", check=False).json["server"]["archive_path"]
                 self.verdicts.append(found)
-                self.gives_verdicts = True
                 return found["answer"]
         return "unknown"
 

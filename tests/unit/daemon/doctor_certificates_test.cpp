@@ -53,7 +53,7 @@ TEST_CASE("a cluster with its key alone hears nothing of certificates") {
     site_view site;
     for (auto& [id, proof] : site.proofs) proof = {{"has_key", true}, {"linked_by_key", {1, 2, 9}}};
     CHECK(site.findings().empty());
-    for (auto& [id, proof] : site.proofs) proof = json();  // earlier daemons
+    for (auto& [id, proof] : site.proofs) proof = json();  // not reported
     CHECK(site.findings().empty());
 }
 

@@ -395,7 +395,7 @@ TEST_CASE("settings that repld has changed for a while are listed, and are no pr
                 return found.text;
         return std::string();
     };
-    CHECK(told().empty());  // an older daemon does not say
+    CHECK(told().empty());  // not reported
     f.reports[2]["more"]["held_settings"] = json::array();
     CHECK(told().find("none") != std::string::npos);
     f.reports[2]["more"]["held_settings"] = {"restore_command", "wal_keep_size"};
