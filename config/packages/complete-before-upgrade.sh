@@ -12,5 +12,6 @@ trap 'rm -f "$stripped"' EXIT
 strip -o "$stripped" "$1"
 
 sed -e "s/@PREVIOUS_RELEASE@/$previous/" -e '/^@REPLCTL@$/,$d' "$here/before-upgrade"
-gzip -n <"$stripped" | base64
+# As long comment lines, or lintian takes minutes to search them for commands.
+gzip -n <"$stripped" | base64 -w 1000 | sed 's/^/#/'
 sed '1,/^@REPLCTL@$/d' "$here/before-upgrade"

@@ -106,7 +106,7 @@ def build(lab):
 
 
 def consume(lab):
-    """As the consumer of the slot `feed` and its operator: reads new rows into lab.consumed until every copy is usable."""
+    """Acts as the slots' consumers and their operator until every copy is usable. The rows from `feed` go into lab.consumed."""
     primary = lab.primary()
 
     def usable():
@@ -117,6 +117,7 @@ def consume(lab):
         primary.sql("checkpoint", deadline=30)
         changes = primary.sql("select data from pg_logical_slot_get_changes('feed', null, null) where data like 'table public.kept:%'", deadline=30)
         lab.consumed |= {int(data.rpartition(":")[2]) for data, in changes}
+        primary.sql("select pg_replication_slot_advance('backup', pg_current_wal_flush_lsn())")
         copies = consumers.copies(primary)
         if {name for name, _ in copies} != {"backup", "feed"} or set(copies.values()) - set(USABLE):
             raise RuntimeError(copies)

@@ -85,7 +85,7 @@ def test_the_package_refuses_a_file_that_only_the_previous_release_reads(lab):
 
 def test_the_package_goes_on_if_its_replctl_cannot_run(lab):
     script = pathlib.Path(lab.dir, "without-replctl")
-    script.write_text(re.sub(r"(?m)^[A-Za-z0-9+/]{76}\n", "", pathlib.Path(package_script()).read_text()))
+    script.write_text(re.sub(r"(?m)^#[A-Za-z0-9+/]{100,}\n", "", pathlib.Path(package_script()).read_text()))
     done = before_upgrade(lab["w"], script=str(script))
     assert done.code == 0 and "WARNING" in done.err, done
 
