@@ -54,8 +54,7 @@ def test_all_hosts_are_upgraded_in_a_pause(new_lab):
         # One host was forgotten. Its log gets the others' refusal.
         logged = len(late.log_text())
         lab.each(lab.start_daemon, hosts)
-        wait_for(lambda: any(old_version in line and "HINT" in line for line in late.log_text()[logged:].replace("\nHINT", " HINT")
-                             .replace("\nDETAIL", " DETAIL").splitlines()), 30, "it is told the step to take")
+        told = wait_for(lambda: [line for line in late.log_text()[logged:].splitlines() if f"{old_version} on" in line], 30, "it is refused")
         wait_for(lambda: reached(primary) == set(lab.hosts) - {late.name}, 30, "only the upgraded members are linked")
         assert reached(late) == {late.name}
         stop_repld(late)
@@ -77,3 +76,4 @@ def test_all_hosts_are_upgraded_in_a_pause(new_lab):
     check_gate(lab)
     fail_over(lab)
     check_kept(lab, before)
+    assert any("upgrade" in line.lower() for line in told), f"the refused member's log lacks the step to take: {told}"
