@@ -27,8 +27,10 @@ std::pair<unsigned, unsigned> release_of(std::string_view version) {
 
 std::optional<error> check_release(const std::string& node, std::string_view version) {
     if (release_of(version) >= release_of(previous_release::name)) return std::nullopt;
+    // The log and the status show no hint of a refused link, so the detail has the step as well.
     return error{errc::refused, fmt::format(R"(repld {} on "{}" is too old)", version, node),
-                 fmt::format("Members must run {} or later.", previous_release::name),
+                 fmt::format("Members must run {} or later, so upgrade repld there.",
+                             previous_release::name),
                  fmt::format(R"(Stop repld on "{}", upgrade it, and start it again.)", node)};
 }
 

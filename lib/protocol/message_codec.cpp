@@ -258,7 +258,7 @@ message read_message(const json& body, std::size_t kind) {
 }  // namespace
 
 std::string encode_message(const envelope& from, const message& body) {
-    // Older daemons would complain of a kind that they do not know.
+    // A receiver ignores a hint of a kind that it does not know.
     const bool hint =
         std::holds_alternative<postmaster_lost>(body) || std::holds_alternative<era_notice>(body);
     std::string text = "{";

@@ -150,7 +150,8 @@ node_id still_in_contact_with(const cluster_picture& c, node_id id) {
 std::string describe_link_failure(const cluster_picture& c, const member& m) {
     for (const net::link_status& link : c.links)
         if (link.peer == m.id && !link.up && !link.last_failure.empty())
-            return fmt::format("Last error for \"{}\": {}.", m.name, link.last_failure);
+            return fmt::format("Last error for \"{}\": {}{}", m.name, link.last_failure,
+                               link.last_failure.ends_with('.') ? "" : ".");
     return fmt::format("No response from \"{}\" at {}.", m.name, m.address);
 }
 
