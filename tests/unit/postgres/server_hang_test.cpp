@@ -230,8 +230,10 @@ TEST_CASE("a feature's statement that hangs delays no observation and no freeze"
     auto a = group.primary("a");
     auto b = group.standby("b", *a);
     b->observe();
-    asio::co_spawn(group.loop().executor(), b->server().query_value("SELECT pg_sleep(60)", 60s),
-                   asio::detached);
+    const auto hang = [](postgres::local_server& server) -> task<void> {
+        static_cast<void>(co_await server.query_value("SELECT pg_sleep(60)", 60s));
+    };
+    asio::co_spawn(group.loop().executor(), hang(b->server()), asio::detached);
     REQUIRE(group.loop().run_until(
         [&] {
             return b->sql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'") ==
