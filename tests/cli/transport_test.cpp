@@ -114,6 +114,7 @@ TEST_CASE("the first member that answers wins, whatever the others do", "[cli]")
         net::mesh_callbacks callbacks;
         callbacks.own_hello = [id] {
             net::hello own;
+            own.program_version = "1.0";
             own.cluster = "main";
             own.node = id;
             own.boot = id;

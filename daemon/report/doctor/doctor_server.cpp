@@ -266,10 +266,14 @@ void list_held_settings(const examined_node&, const api::config_facts& config, f
                                                       fmt::join(*config.held_settings, ", ")));
 }
 
-void check_file_errors(const examined_node&, const api::config_facts& config, finding_sink& out) {
-    // The node lists any errors among its problems.
-    if (check_config_files(config.file_errors).empty())
-        out.ok(cause_id::files, "no errors in the configuration files");
+void check_file_errors(const examined_node& n, const api::config_facts& config, finding_sink& out) {
+    // The node lists these errors among its problems, but only checks while it is at rest.
+    if (n.report.problems)
+        for (const diagnostic& problem : *n.report.problems)
+            if (problem.check == cause_id::files) return;
+    const auto errors = check_config_files(config.file_errors);
+    for (const diagnostic& e : errors) out.problem(cause_id::files, e.text, e.hint);
+    if (errors.empty()) out.ok(cause_id::files, "no errors in the configuration files");
 }
 
 // In synchronous mode the health monitor reports subscriptions.

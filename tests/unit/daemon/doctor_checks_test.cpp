@@ -113,7 +113,7 @@ const std::vector<row> rows = {
          f.state.settings.rejoin = rejoin_policy::clone;
      }},
     {1, "settings", verdict::problem,
-     [](doctor_fixture& f) { f.reports[1]["more"]["full_page_writes"] = false; }},
+     [](doctor_fixture& f) { f.reports[1]["server"]["next_start"]["full_page_writes"] = "off"; }},
     {1, "archive", verdict::problem,
      [](doctor_fixture& f) {
          f.reports[1]["server"]["archive_failing"] = true;
@@ -143,7 +143,7 @@ const std::vector<row> rows = {
     {2, "standbys", verdict::warning,
      [](doctor_fixture& f) { f.reports[2]["server"]["limits"]["max_replication_slots"] = 1; }},
     {2, "settings", verdict::problem,
-     [](doctor_fixture& f) { f.reports[2]["more"]["hot_standby"] = false; }},
+     [](doctor_fixture& f) { f.reports[2]["server"]["next_start"]["hot_standby"] = "off"; }},
     {2, "settings", verdict::warning,
      [](doctor_fixture& f) { f.reports[2]["more"]["pending_restart"] = {"max_connections"}; }},
     {9, "host", verdict::unknown, [](doctor_fixture& f) { f.reports[9]["host"] = json(); }},
@@ -318,8 +318,8 @@ TEST_CASE("a refused connection gets no hint about passwords") {
 
 TEST_CASE("a missing line of pg_hba.conf is told, for the host that needs it") {
     doctor_fixture f;
-    f.reports[2]["reached"][0]["ways"]["sql"] =
-        probe(false, "FATAL: no pg_hba.conf entry for host");
+    f.reports[2]["reached"][0]["ways"]["sql"] = {
+        {"ok", false}, {"not_let_in", true}, {"failure", "FATAL: no pg_hba.conf entry for host"}};
     for (const api::doctor_finding& one : f.examine()) {
         if (one.check.name() != "connections" || one.verdict() == verdict::ok) continue;
         CHECK(one.hint.find("pg_hba.conf of n1") != std::string::npos);
@@ -329,8 +329,10 @@ TEST_CASE("a missing line of pg_hba.conf is told, for the host that needs it") {
 
 TEST_CASE("a line of pg_hba.conf is for the address that PostgreSQL saw") {
     doctor_fixture f;
-    f.reports[2]["reached"][0]["ways"]["sql"] =
-        probe(false, "FATAL: no pg_hba.conf entry for host \"10.0.0.13\", user \"repld\"");
+    f.reports[2]["reached"][0]["ways"]["sql"] = {
+        {"ok", false},
+        {"not_let_in", true},
+        {"failure", "FATAL: no pg_hba.conf entry for host \"10.0.0.13\", user \"repld\""}};
     for (const api::doctor_finding& one : f.examine()) {
         if (one.check.name() != "connections" || one.verdict() == verdict::ok) continue;
         CHECK(one.hint.find("10.0.0.13/32") != std::string::npos);

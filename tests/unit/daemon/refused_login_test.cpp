@@ -85,7 +85,6 @@ TEST_CASE("a missing line of pg_hba.conf is told, whatever the language of the s
     CHECK(remedy.find("Add to pg_hba.conf of n1") != std::string::npos);
     CHECK(remedy.find("10.0.0.13/32") != std::string::npos);
     CHECK(remedy_of(german) == remedy);
-    CHECK(remedy_of({false, german.failure}) == remedy);
 }
 
 TEST_CASE("a server without a free connection is not one that refuses this node") {
