@@ -222,7 +222,7 @@ groups:
           summary: "Cluster {{ $labels.cluster }}: {{ $labels.node }} receives WAL but does not replay it. Check for a query that blocks replay."
           docs: docs/nodes.md#delay-pause-or-cascade-a-standby
 
-      # The second clause is for the previous release.
+      # [previous release] The second clause.
       - alert: RepldFewSynchronous
         expr: |
           repld_synchronous_standbys and repld_synchronous_degraded == 1

@@ -92,6 +92,7 @@ struct node_status {
     std::set<node_id> cannot_follow;    // the nodes whose servers refuse it as a standby
     std::string advice;                 // advise_repair()
     std::optional<api::action> repair;  // the command in that advice
+    bool needs_repair = false;          // waiting will not bring its server back into service
     // verdicts.hpp. Nothing: it does not apply to this role.
     std::optional<api::obstacles> commits;
     std::optional<api::obstacles> takeover;
@@ -125,8 +126,6 @@ struct node_status {
     [[nodiscard]] std::string build() const {
         return program_version + " (commit " + program_commit + ")";
     }
-    // Its server needs a rewind, a clone or another repair, whatever else happens to the node.
-    [[nodiscard]] bool needs_repair() const { return repair || !advice.empty(); }
     [[nodiscard]] bool is_running() const { return state == running; }
     // PostgreSQL starts no WAL receiver until it has replayed the WAL that it has.
     [[nodiscard]] bool awaits_delay() const {
@@ -185,7 +184,7 @@ struct node_status {
         field.if_set("commit_obstacles", commits);
         field.if_set("takeover_obstacles", takeover);
         API_FIELDS_IF_SET(notices, replay_delay_seconds, replay_held, server_started_at, repair,
-                          rolling_restart, planned, continues_alone);
+                          rolling_restart, planned, continues_alone, needs_repair);
     }
 };
 

@@ -16,6 +16,11 @@ bool is_in_service(const cluster_state& state, const node_status& node) {
 
 void planned_work::update(const cluster_state& state, const node_status& leader,
                           const node_status& node, boot_time now) {
+    // A server that is down shows no such need.
+    if (node.needs_repair)
+        awaiting_repair_.insert(node.id);
+    else if (node.streaming || node.writable)
+        awaiting_repair_.erase(node.id);
     const auto known = absences_.find(node.id);
     const bool is_known = known != absences_.end();
     // A status may show the stop of the primary before the cluster state does.
@@ -46,7 +51,8 @@ void planned_work::update(const cluster_state& state, const node_status& leader,
 
 std::optional<planned_cause> planned_work::cause(node_id id, boot_time now) const {
     const auto known = absences_.find(id);
-    if (known == absences_.end() || now >= known->second.until) return std::nullopt;
+    if (known == absences_.end() || awaits_repair(id) || now >= known->second.until)
+        return std::nullopt;
     return known->second.cause;
 }
 

@@ -23,6 +23,8 @@ public:
                 boot_time now);
     // Nothing: none is known, or it is overdue.
     [[nodiscard]] std::optional<planned_cause> cause(node_id id, boot_time now) const;
+    // It needed a repair, and has not been in service since. No planned work excuses that.
+    [[nodiscard]] bool awaits_repair(node_id id) const { return awaiting_repair_.contains(id); }
 
 private:
     struct absence {
@@ -30,6 +32,7 @@ private:
         boot_time until{};
     };
     std::map<node_id, absence> absences_;
+    node_set awaiting_repair_;
 };
 
 // It does what the cluster state expects of it.

@@ -134,7 +134,7 @@ void scheduler::pass(bool is_beat) {
     timer_.async_wait([this](const boost::system::error_code& cancelled) {
         if (cancelled) return;
         armed_for_ = boot_time::max();
-        pass(false);
+        run_due();
     });
 }
 

@@ -87,9 +87,9 @@ public:
     void changed();
     // The process is awake anyway, as at each heartbeat. Waking it costs more than most jobs do.
     void beat();
-    // Starts the jobs that are due. The scheduler's timer calls this; so may a test that has
-    // advanced the clock.
-    void run_due() { pass(false); }
+    // Starts the jobs that are due, or nearly so. The scheduler's timer calls this; so may a test
+    // that has advanced the clock.
+    void run_due() { pass(true); }
 
     [[nodiscard]] boot_time now() const { return now_(); }
     [[nodiscard]] std::vector<const job*> jobs() const;

@@ -10,9 +10,10 @@ enum class situation : unsigned {
     join = 1U << 1U,         // a join has the server
     upgrade = 1U << 2U,      // a major upgrade has the server
     switchover = 1U << 3U,   // anywhere in the cluster
-    server_task = 1U << 4U,  // the core is changing the server, as in a failover
+    server_busy = 1U << 4U,  // the core is changing the server, as in a failover
     shutdown = 1U << 5U,     // the daemon is giving up its lease
-    any = (1U << 6U) - 1,
+    election = 1U << 6U,     // the primary has just been lost, and clients wait for the next
+    any = (1U << 7U) - 1,
 };
 
 [[nodiscard]] constexpr situation operator|(situation a, situation b) {

@@ -57,6 +57,7 @@ public:
     // The same for one node, or else by the leader's, since this daemon may have just started.
     [[nodiscard]] std::optional<planned_cause> planned(const cluster_state& state, node_id id,
                                                        boot_time now) const;
+    [[nodiscard]] bool awaits_repair(node_id id) const { return planned_.awaits_repair(id); }
 
     // The replay lag that a node reported last. That of an unreachable standby keeps growing.
     [[nodiscard]] double lag_seconds(node_id id, bool reachable, boot_time now) const;

@@ -100,7 +100,8 @@ task<void> node_daemon::leave_with_host() {
         node_.log.warning(fmt::format("could not step down in time: {}", left.error().message));
     co_await node_.own_poolers.end();
     if (node_.server) co_await node_.server->look();
-    if (node_.server && node_.server->last().core.state != server_state::stopped) {
+    if (node_.server && (node_.server->last().core.state != server_state::stopped ||
+                         node_.server->last().reads_lost_rows)) {
         const auto stopped =
             co_await node_.services.server->stop(postgres::stop_mode::fast, last_stop_limit);
         if (!stopped)

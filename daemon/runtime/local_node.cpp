@@ -17,6 +17,8 @@ namespace {
 
 // Of a thousand witnesses in one process, a hundred write in each second then, after an outage of
 // them all; and while nothing happens, one or two.
+// An outage that lasts longer needs the reports of the jobs more than their silence.
+constexpr duration election_span = std::chrono::seconds(5);
 constexpr duration shared_memory_write_interval = std::chrono::seconds(10);
 constexpr duration shared_memory_rest = std::chrono::minutes(10);
 // Longer than the time between two heartbeats that it gets, each of which wakes the core.
@@ -123,6 +125,11 @@ core_effects local_node::effects_for(const node_hooks& hooks) {
         const node_view now = core.core().view();
         event_hooks->look(leads(), now.writable, core.core().server().state);
         without_leader.look(now.leader != 0, platform::boot_now());
+        if (now.writable)
+            unwritable_since_.reset();
+        else if (was_writable_)
+            unwritable_since_ = platform::boot_now();
+        was_writable_ = now.writable;
         more(now);
         changes.notify();
     };
@@ -198,9 +205,11 @@ situation local_node::current_situation() const {
     const auto when = [](bool holds, situation is) { return holds ? is : situation::normal; };
     return when(!is_member(), situation::non_member) | when(joining.under_way(), situation::join) |
            when(operations.owns_server(), situation::upgrade) |
-           when(state() != nullptr && state()->switchover, situation::switchover) |
-           when(server_ && server_->busy(), situation::server_task) |
-           when(leaving, situation::shutdown);
+           when(is_member() && state()->switchover, situation::switchover) |
+           when(server_ && server_->busy(), situation::server_busy) |
+           when(leaving, situation::shutdown) |
+           when(unwritable_since_ && platform::boot_now() < *unwritable_since_ + election_span,
+                situation::election);
 }
 
 net::hello local_node::own_hello() const {

@@ -162,6 +162,8 @@ private:
     void make_server(const node_hooks& hooks);
 
     std::shared_ptr<bool> alive_ = std::make_shared<bool>();  // for posted handlers
+    bool was_writable_ = false;
+    std::optional<boot_time> unwritable_since_;
 };
 
 [[nodiscard]] net::log_sink log_sink_of(logging::logger& log);

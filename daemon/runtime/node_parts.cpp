@@ -229,8 +229,8 @@ std::vector<diagnostic> node_parts::host_troubles() const {
         all.push_back({fmt::format("repld cannot log in to PostgreSQL: {}", server->login().text),
                        server->login().hint,
                        {},
-                       server->login().cause == error_kind::other ? error_kind::login_rejected
-                                                                  : server->login().cause});
+                       // Sessions that are open keep working, so their failures have other causes.
+                       server->last().by_files ? error_kind::login_rejected : error_kind::other});
     if (!login.entry_trouble().empty())
         all.push_back({login.entry_trouble(), "Check repld.yaml on that node."});
     if (!core.core().view().state_written)

@@ -70,7 +70,7 @@ void archive_gate::add_jobs(scheduler& jobs) {
               .never_late = true,
               .run = [this] { return publish(postgres::file_limit); }});
     jobs.add({.name = "archive gate setting",
-              .runs_in = all_but(situation::upgrade | situation::server_task),
+              .runs_in = all_but(situation::join | situation::upgrade | situation::server_busy),
               .trigger = [this] { return needs_setting(); },
               .runs_at_start = false,
               .run = [this] { return keep_setting(); }});

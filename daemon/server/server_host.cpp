@@ -461,7 +461,8 @@ task<server_task_done> server_host::one(rejoin_server t) {
         const bool interrupted = !marks || marks->interrupted;
         if (!interrupted) {
             const auto seen = co_await look();
-            if (seen.core.state == server_state::stopped && !missing_.up_to()) {
+            if (seen.core.state == server_state::stopped && !seen.reads_lost_rows &&
+                !missing_.up_to()) {
                 const auto up = co_await server_.start_as_standby(start_limit);
                 if (!up) context_.events.log.warning(up.error().message);
             }

@@ -162,6 +162,7 @@ task<postgres::observation> server_host::look() {
     if (reads_lost_rows(seen) && !is_lent) {
         seen.core.state = server_state::stopped;
         seen.core.borrowed = false;
+        seen.reads_lost_rows = true;
     }
     publish(std::move(seen));
     co_return last_;

@@ -143,11 +143,15 @@ struct wire {
             value.fields(reader);
             return value;
         } else {
-            if constexpr (std::is_integral_v<T> && !std::is_same_v<T, bool>)
+            if constexpr (std::is_integral_v<T> && !std::is_same_v<T, bool>) {
+                if (mode == strictness::strict && !from.is_number_integer())
+                    throw std::invalid_argument(std::string("type must be an integer, but is ") +
+                                                from.type_name());
                 if (from.is_number_unsigned()
                         ? !std::in_range<T>(from.get<std::uint64_t>())
                         : from.is_number_integer() && !std::in_range<T>(from.get<std::int64_t>()))
                     throw std::out_of_range("number " + from.dump() + " is out of range");
+            }
             return from.get<T>();
         }
     }

@@ -41,7 +41,7 @@ struct failover_summary {
     std::optional<double> loss_window_seconds{};
     // The outage, once it has ended.
     std::optional<double> commit_outage_seconds{};
-    // Its part until the promotion. The previous release sends that as `outage_seconds`.
+    // Its part until the promotion.
     std::optional<double> promotion_seconds{};
     // As of the answer.
     double age_seconds = 0;

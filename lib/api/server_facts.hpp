@@ -206,7 +206,7 @@ struct config_facts {
     // Settings that repld has changed temporarily.
     std::optional<std::vector<std::string>> held_settings{};
     config_file_errors file_errors{};
-    std::optional<std::string> synchronous_standby_names{};  // nothing: the previous release
+    std::optional<std::string> synchronous_standby_names{};  // [previous release] Optional.
 
     void fields(auto& field) {
         API_FIELDS(version, role, hot_standby, full_page_writes, fsync, repmgr_roles,

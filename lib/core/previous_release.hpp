@@ -1,6 +1,6 @@
 // What this release writes only because the previous one reads it. Nothing here is read back, so
 // the next release replaces the whole file. Code that allows for what the previous release does
-// not send has the comment "previous release".
+// not send has the comment "[previous release]".
 #pragma once
 
 #include <array>

@@ -129,10 +129,13 @@ constexpr const char* set_autovacuum_options =
 // All additions are made in one transaction. An older dump replaces only this view.
 constexpr const char* additions_exist =
     "SELECT 1 FROM pg_catalog.pg_attribute WHERE attname = 'stale' AND attrelid = "
-    "pg_catalog.to_regclass('repld.replication_status')";
+    "pg_catalog.to_regclass('repld.replication_status') AND "
+    "pg_catalog.to_regprocedure('repld.clear_if_lost()') IS NULL";
 
+// Releases up to 0.6 have left a trigger that cleared these columns.
 constexpr const char* added_columns = R"sql(
 SET LOCAL lock_timeout = '100ms';
+DROP FUNCTION IF EXISTS repld.clear_if_lost() CASCADE;
 ALTER TABLE repld.status
     ADD COLUMN IF NOT EXISTS if_lost text,
     ADD COLUMN IF NOT EXISTS paused boolean,

@@ -65,8 +65,8 @@ def test_the_package_checks_every_configuration_file(lab):
         file = pathlib.Path(host.dir, "etc/repld", name)
         file.parent.mkdir(exist_ok=True)
         file.write_text("node: [\n")
-        # The arguments of dpkg and of rpm, for an upgrade and for a first installation.
-        for action, code in (("upgrade", 1), ("2", 1), ("install", 0), ("1", 0)):
+        # The arguments of dpkg and of rpm, for an upgrade, and for a package over an installation without one.
+        for action, code in (("upgrade", 1), ("2", 1), ("install", 1), ("1", 1), ("abort-upgrade", 0)):
             done = before_upgrade(host, action)
             assert (done.code, str(file) in done.err) == (code, code == 1), done
         file.unlink()

@@ -46,7 +46,7 @@ FEATURE_INCLUDES = {("maintenance", "archive"), ("maintenance", "poolers"), ("pe
 DAEMON_LOOP = re.compile(r"while \(![\w.>-]*stopped(?:_|\(\))\)|\bbeat\.(?:next|within)\(")
 OBSERVATION_LOOP = {"daemon/server/server_observation.cpp"}  # it feeds the core
 
-SESSION_HEADERS = ("postgres/server/server_link.hpp", "postgres/server/server_state.hpp")
+SESSION_HEADERS = ("postgres/server/session/link.hpp", "postgres/server/server_state.hpp")
 FAILOVER_QUERIERS = ("daemon/server/", "daemon/features/slots/slot_promotion.cpp")
 
 FORBIDDEN = [

@@ -55,7 +55,7 @@ class Code(RuleTest):
 
     def test_features_stay_out_of_the_failovers_session(self):
         self.write("daemon/server/a.cpp", "server.failover_query(sql);\n")
-        self.write("daemon/features/probes/a.cpp", '#include "postgres/server/server_link.hpp"\nserver.query_value(sql);\ns.failover_query(sql);\n')
+        self.write("daemon/features/probes/a.cpp", '#include "postgres/server/session/link.hpp"\nserver.query_value(sql);\ns.failover_query(sql);\n')
         self.assertEqual(self.found(rules_code.failover_has_its_own_session), ["daemon/features/probes/a.cpp:1", "daemon/features/probes/a.cpp:3"])
 
     def test_features_have_no_loop_or_timer(self):

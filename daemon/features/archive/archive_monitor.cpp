@@ -64,7 +64,7 @@ archive_monitor::archive_monitor(const node_services& node, archive_keeper& keep
 
 void archive_monitor::add_jobs(scheduler& jobs) {
     jobs.add({.name = "archive ledger",
-              .runs_in = situation::non_member,
+              .runs_in = situation::non_member | situation::switchover | situation::shutdown,
               .interval = every(archiver_interval),
               .prepare = [this] { return load(); },
               .run = [this] { return update_ledger(); }});
@@ -178,6 +178,7 @@ std::uint64_t archive_monitor::slot_limit() const {
 lsn archive_monitor::keep_wal_from() const {
     const postgres::observation& seen = node_.server->last();
     constexpr lsn nothing{std::numeric_limits<std::uint64_t>::max()};
+    if (!seen.parameters) return lsn{};
     if (!seen.archive_mode_is("on") || node_.cluster.state() == nullptr) return nothing;
     const archive_record& record = store_.now();
     const api::archive_ledger& ledger = record.ledger;

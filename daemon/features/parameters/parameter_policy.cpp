@@ -107,15 +107,16 @@ std::optional<error> refuse_change(const api::parameter_state& parameter,
                                    const std::vector<std::string>& allowed) {
     const std::string& name = parameter.name;
     if (const managed_parameter* managed = find_managed(name))
-        return error{errc::refused, fmt::format("{} is managed by repld", name), {}, managed->hint};
+        return error{
+            errc::configuration, fmt::format("{} is managed by repld", name), {}, managed->hint};
     if (!fits_any_host(name, value.value_or("")))
-        return error{errc::refused,
+        return error{errc::configuration,
                      fmt::format("{} is specific to each host", name),
                      {},
                      "Change it in each node's postgresql.conf, together with its repld.yaml."};
     const bool is_unknown = parameter.type.empty() && name.find('.') != std::string::npos;
     if (is_unknown && !is_listed(allowed, name))
-        return error{errc::refused,
+        return error{errc::configuration,
                      fmt::format("PostgreSQL does not know {}, so repld cannot verify that it does "
                                  "not run code or access files",
                                  name),
@@ -126,7 +127,7 @@ std::optional<error> refuse_change(const api::parameter_state& parameter,
                                  name)};
     if (needs_opt_in(parameter) && !is_listed(allowed, name))
         return error{
-            errc::refused,
+            errc::configuration,
             fmt::format(
                 "{} can run code or access files, and is not listed in postgres.allow_parameters",
                 name),
@@ -138,7 +139,7 @@ std::optional<error> refuse_change(const api::parameter_state& parameter,
     for (const server_role role : {server_role::primary, server_role::standby})
         for (const setting_finding& finding : check_settings({{name, *value}}, role))
             if (finding.fatal)
-                return error{errc::refused,
+                return error{errc::configuration,
                              fmt::format("replication does not work with {} = {}", name, *value)};
     return std::nullopt;
 }

@@ -99,6 +99,7 @@ void client_network_watch::add_commands(command_table& table) {
 
 void client_network_watch::add_jobs(scheduler& jobs) {
     jobs.add({.name = "client network",
+              .runs_in = all_but(situation::election | situation::non_member),
               .interval = every(link_interval),
               .runs_at_start = false,
               .run = [this] { return check(); }});
@@ -114,7 +115,7 @@ task<std::vector<member_addresses>> client_network_watch::ask_other_members() {
 
 task<void> client_network_watch::read_setting() {
     const pid_t running = server_->last().postmaster;
-    const bool answers = !server_->last().by_files;
+    const bool answers = !server_->last().by_files && !server_->busy();
     if (running == postmaster_ || running == 0 || !answers) co_return;
     const auto setting =
         co_await server_->instance().query_value("SHOW listen_addresses", look_limit);
@@ -183,7 +184,11 @@ task<void> client_network_watch::switch_over(interface_address lost) {
     // An address that every host has belongs to a network within each host.
     for (member_addresses& other : others)
         std::erase_if(other.listening, [&](const auto& a) { return a.address == lost.address; });
-    for (const node_id id : successors(snapshot_of(cluster_, peers_), handover::planned)) {
+    const auto able = successors(snapshot_of(cluster_, peers_), handover::planned);
+    if (able.empty() && cluster_.state()->settings.failover == failover_mode::automatic)
+        events_.log.warning(
+            fmt::format("clients cannot reach {}, but no standby can take over", lost.address));
+    for (const node_id id : able) {
         const cluster_state& state = *cluster_.state();
         if (host_.stopped() || host_.leaving() || !cluster_.leads() || state.paused ||
             state.switchover || state.settings.failover != failover_mode::automatic)

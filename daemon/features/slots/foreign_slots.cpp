@@ -113,8 +113,8 @@ task<void> foreign_slot_keeper::advance_physical(postgres::connection& upstream,
             const auto to = parse_lsn(there->text(i, "restart_lsn"));
             const std::string name = there->text(i, "slot_name");
             if (!to) continue;
-            const auto moved =
-                co_await server_->instance().query_value(advance_sql(name, *to), slot_answer_limit);
+            const auto moved = co_await server_->instance().query_value(
+                advance_sql(name, *to), slot_answer_limit, postgres::disk_wait::possible);
             if (moved && *moved != "0" && moved_.insert(name).second)
                 events_.record({severity::info,
                                 "slot_advanced",
@@ -147,8 +147,8 @@ task<void> foreign_slot_keeper::free_disk_space(std::vector<postgres::slot_facts
         const slot_room room{kept, cluster_.state()->settings.slot_retention_bytes,
                              space->available, space->capacity};
         if (!must_give_way(room)) continue;
-        const auto moved = co_await server_->instance().query_value(advance_sql(slot.name, end),
-                                                                    slot_answer_limit);
+        const auto moved = co_await server_->instance().query_value(
+            advance_sql(slot.name, end), slot_answer_limit, postgres::disk_wait::possible);
         if (!moved || *moved == "0") continue;
         events_.record({severity::warning,
                         "slot_advanced",
@@ -189,7 +189,7 @@ task<void> foreign_slot_keeper::drop_replaced_logical(postgres::connection& upst
             "pg_catalog.pg_replication_slots WHERE NOT active AND pg_catalog.pg_is_in_recovery() "
             "AND slot_name = " +
                 postgres::quote_literal(name),
-            slot_answer_limit);
+            slot_answer_limit, postgres::disk_wait::possible);
         const activity dropping{cause_id::logical_slots,
                                 fmt::format("drop logical slot \"{}\"", name),
                                 "It dates from this node's time as primary and retains WAL.", true};

@@ -108,6 +108,7 @@ task<void> slot_keeper::follow_role() {
 task<void> slot_keeper::run_failover() {
     const auto is_serving = [this] {
         return failover_job_.may_run() && cluster_.is_member() && cluster_.leads() &&
+               !host_.leaving() && !cluster_.state()->switchover &&
                server_->last().core.state == server_state::primary &&
                !server_->last().in_recovery && !server_->last().by_files;
     };
@@ -125,7 +126,7 @@ task<void> slot_keeper::run_failover() {
 
 void slot_keeper::add_jobs(scheduler& jobs) {
     failover_job_ = jobs.add({.name = "slot failover",
-                              .runs_in = situation::non_member | situation::server_task,
+                              .runs_in = all_but(situation::join | situation::upgrade),
                               .interval = every(failover_interval),
                               .run = [this] { return run_failover(); },
                               .otherwise = [this] { return follow_role(); }});
@@ -138,14 +139,14 @@ void slot_keeper::add_jobs(scheduler& jobs) {
         may_have_joiners_ = cluster_.is_member() && cluster_.state()->leader == cluster_.id();
     };
     // At its end the daemon lets slots go (release()): they must not come back.
-    upkeep_job_ =
-        jobs.add({.name = "slot upkeep",
-                  .runs_in = all_but(situation::join | situation::switchover | situation::shutdown),
-                  .interval = interval,
-                  .never_late = true,
-                  .prepare = at_once(note_role),
-                  .run = [this] { return keep_up(); },
-                  .otherwise = at_once([this] { clear_upkeep(events_.health); })});
+    upkeep_job_ = jobs.add({.name = "slot upkeep",
+                            .runs_in = all_but(situation::join | situation::switchover |
+                                               situation::shutdown | situation::election),
+                            .interval = interval,
+                            .never_late = true,
+                            .prepare = at_once(note_role),
+                            .run = [this] { return keep_up(); },
+                            .otherwise = at_once([this] { clear_upkeep(events_.health); })});
 }
 
 bool slot_keeper::is_up() const {
@@ -345,7 +346,8 @@ task<bool> slot_keeper::enforce_retention(std::uint64_t bytes) {
         if (!exceeds_retention(slot, seen, bytes)) continue;
         std::string drop = fmt::format(drop_behind_sql, postgres::quote_literal(slot.name),
                                        to_string(lsn{end.value - bytes}));
-        const auto gone = co_await server_->instance().query_value(std::move(drop), drop_limit);
+        const auto gone = co_await server_->instance().query_value(std::move(drop), drop_limit,
+                                                                   postgres::disk_wait::possible);
         if (gone && *gone == "0") continue;
         dropped = dropped || gone.has_value();
         const activity dropping{cause_id::slots,
@@ -382,7 +384,8 @@ task<void> slot_keeper::release() {
                 fmt::format("could not drop the replication slots: {}", dropped.error().message));
         co_return;
     }
-    const auto released = co_await server_->instance().query_value(release_sql, release_limit);
+    const auto released = co_await server_->instance().query_value(release_sql, release_limit,
+                                                                   postgres::disk_wait::possible);
     if (!released)
         events_.log.info(
             fmt::format("could not drop the replication slots: {}", released.error().message));
@@ -471,7 +474,7 @@ task<result<void>> slot_keeper::drop_left() {
             "SELECT count(pg_catalog.pg_drop_replication_slot(slot_name))::text FROM "
             "pg_catalog.pg_replication_slots WHERE NOT active AND slot_name = " +
                 postgres::quote_literal(name),
-            drop_limit);
+            drop_limit, postgres::disk_wait::possible);
         if (!gone) co_return gone.error();
         const auto& slots = server_->last().slots;
         const bool there = std::any_of(slots.begin(), slots.end(),

@@ -114,7 +114,7 @@ task<void> check_receivers(const node_services& node, receivers& known) {
 void add_stranded_receivers_job(scheduler& jobs, const node_services& node) {
     const auto known = std::make_shared<receivers>();
     jobs.add({.name = "stranded receivers",
-              .runs_in = situation::non_member,
+              .runs_in = all_but(situation::election),
               .interval = every(std::chrono::seconds(5)),
               .runs_at_start = false,
               .run = [node, known] { return check_receivers(node, *known); }});

@@ -75,8 +75,8 @@ task<finish_reply> finish_here(const import_context& ctx, bool dry_run) {
                                        postgres::quote_literal(name));
         result<std::string> dropped = std::string();
         if (!dry_run)
-            dropped =
-                co_await ctx.server->instance().query_value(std::move(drop), patroni_look_limit);
+            dropped = co_await ctx.server->instance().query_value(
+                std::move(drop), patroni_look_limit, postgres::disk_wait::possible);
         if (!dropped) co_return dropped.error();
         response.steps.push_back(fmt::format(R"(replication slot "{}")", name));
     }
@@ -169,7 +169,7 @@ task<result<void>> check_no_other_manager(const node_services& ctx) {
 void add_patroni_slots_job(scheduler& jobs, const import_context& ctx) {
     const auto found = std::make_shared<bool>();
     jobs.add({.name = "Patroni slots",
-              .runs_in = situation::non_member,
+              .runs_in = all_but(situation::election),
               .interval = [found] { return patroni_watch_interval / (*found ? 10 : 1); },
               .run = std::bind_front(report_patroni_slots, ctx, found)});
 }

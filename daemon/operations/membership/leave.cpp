@@ -45,7 +45,8 @@ task<result<void>> drop_slot_of(const leave_context& ctx, node_id id) {
     for (;;) {
         const auto terminated = co_await server.query_value(terminate, look_limit);
         if (!terminated) co_return terminated.error();
-        const auto dropped = co_await server.query_value(drop, look_limit);
+        const auto dropped =
+            co_await server.query_value(drop, look_limit, postgres::disk_wait::possible);
         const auto left = co_await server.query_value(count, look_limit);
         if (left && *left == "0") co_return result<void>();
         if (platform::boot_now() >= deadline) {

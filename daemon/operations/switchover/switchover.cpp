@@ -183,7 +183,7 @@ task<std::optional<duration>> wait_for_commits(const node_services& ctx, node_id
     duration asked_after{};
     for (;;) {
         const auto reply = co_await ctx.peers.call(to, request, commit_limit);
-        // The previous release does not know the request.
+        // [previous release] It does not know the request.
         if (!reply && reply.answered) co_return duration::zero();
         if (reply && reply->waited) co_return asked_after + *reply->waited;
         if (!reply || ctx.cluster.leader() != to || platform::boot_now() >= deadline)

@@ -67,7 +67,7 @@ bool standby_upgrade::is_my_turn() const {
 void standby_upgrade::add_jobs(scheduler& jobs) {
     jobs.add(
         {.name = "standby upgrade",
-         .runs_in = situation::server_task,
+         .runs_in = situation::server_busy,
          .interval = [this] { return std::max(standby_interval, std::exchange(backoff_, {})); },
          .runs_at_start = false,
          .run = [this] { return check(); }});

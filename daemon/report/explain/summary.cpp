@@ -86,7 +86,8 @@ std::string loss_sentence(const api::failover_summary& s) {
 }
 
 std::string outage_sentence(const api::failover_summary& s) {
-    const double promotion = s.promotion_seconds.value_or(s.outage_seconds);  // previous release
+    // [previous release] It sends no promotion_seconds.
+    const double promotion = s.promotion_seconds.value_or(s.outage_seconds);
     if (!s.commit_outage_seconds)
         return fmt::format("Commits were interrupted for at least {:.1f} s.", s.outage_seconds);
     std::string text =

@@ -502,7 +502,7 @@ const char* describe_planned(planned_cause cause) {
 void excuse_member(const cluster_picture& c, const member& m, api::member_report& line,
                    warning_list& warnings) {
     // The end of the planned work would not bring it back into service.
-    if (c.board.last(m.id).needs_repair()) return;
+    if (c.board.awaits_repair(m.id)) return;
     const auto cause = c.board.planned(c.state, m.id, c.now);
     const bool switches =
         cause == planned_cause::switchover || (cause && c.state.switchover && line.reachable);

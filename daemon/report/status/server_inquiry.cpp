@@ -96,8 +96,8 @@ void server_inquiry::add_jobs(scheduler& jobs) {
         return host_.config.http && postmaster() != 0 && postmaster() != last_.postmaster;
     };
     jobs.add({.name = "HTTP facts",
-              .runs_in = situation::non_member,
-              .interval = every(inquiry_interval),
+              .runs_in = all_but(situation::election),
+              .interval = [this] { return host_.config.http ? inquiry_interval : job::never; },
               .trigger = has_started,
               .never_late = true,
               .run = [this] { return inquire_for_http(); }});
@@ -106,15 +106,18 @@ void server_inquiry::add_jobs(scheduler& jobs) {
               .interval = every(inquiry_interval),
               .never_late = true,
               .run = [this] { return check_disks(); }});
-    health_job_ = jobs.add({.name = "server health",
-                            .runs_in = situation::non_member,
-                            .interval = every(inquiry_interval),
-                            .never_late = true,
-                            .run = [this] { return check_server(); }});
+    jobs.add({.name = "server health",
+              .runs_in = situation::non_member,
+              .interval = every(inquiry_interval),
+              .never_late = true,
+              .run = [this] { return check_server(); }});
 }
 
 task<void> server_inquiry::inquire_for_http() {
-    if (!host_.config.http) co_return;
+    if (!host_.config.http) {
+        last_ = {};
+        co_return;
+    }
     co_await inquire();
     co_await learn_timelines();
 }
@@ -159,7 +162,7 @@ task<void> server_inquiry::inquire() {
 
 task<void> server_inquiry::check_health() {
     if (server_) co_await check_disks();
-    if (health_job_.may_run()) co_await check_server();
+    if (server_ && server_->doing().empty() && !host_.upgrading()) co_await check_server();
 }
 
 task<void> server_inquiry::check_server() {

@@ -61,7 +61,6 @@ private:
     event_service& events_;
     host_service& host_;
     server_service* server_;
-    scheduler::handle health_job_;
     std::optional<async::disk_worker> disk_worker_;  // of its own, since a tablespace may hang
     findings last_;
     std::string read_only_at_;

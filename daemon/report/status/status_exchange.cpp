@@ -257,6 +257,7 @@ void status_exchange::add_repair(const node_view& v, node_status& s) const {
         s.repair.reset();
         if (v.step.hold != step_hold::none) s.reason = "it is being re-cloned";
     }
+    s.needs_repair = !advice.empty() && v.step.fault != error_kind::wal_awaited;
     for (diagnostic& t : s.troubles) {
         const bool concerns_step = t.check == cause_id::start || t.check == cause_id::rejoin ||
                                    t.check == cause_id::data || t.cause == error_kind::data_damaged;

@@ -47,7 +47,7 @@ SELECT json_build_object(
   'replay_bytes_behind', CASE WHEN pg_is_in_recovery() THEN
      greatest(pg_wal_lsn_diff(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()), 0)::bigint END,
   'sessions', (SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'client backend'
-     AND pid <> pg_backend_pid()),
+     AND pid <> pg_backend_pid() AND application_name <> 'repld'),
   'long_transactions', (SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'client backend'
      AND xact_start < clock_timestamp() - interval '1 minute'),
   'longest_seconds', (SELECT max(extract(epoch FROM clock_timestamp() - xact_start))::float8

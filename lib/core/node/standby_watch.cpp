@@ -185,7 +185,7 @@ sync_facts standby_watch::gather_facts(node_id id, record& its) {
     f.stops = server_.shutting_down.contains(id);
     if (rounds_.answered_lately(id)) {
         const rounds::standby_report report = rounds_.report_of(id);
-        // The previous release only reports a position.
+        // [previous release] It only reports a position.
         f.is_standby = report.is_standby || report.position.has_value();
         f.cannot_confirm = report.cannot_confirm;
         f.withholds = report.withholds;

@@ -39,10 +39,16 @@ const server_settings& local_server::settings() const noexcept {
     return state_->settings;
 }
 
-task<result<std::string>> local_server::query_value(std::string sql, duration limit) {
+task<result<std::string>> local_server::query_value(std::string sql, duration limit,
+                                                    disk_wait waits) {
     const auto held = state_;
     // It may wait for the disk, or behind a statement that does.
     const boot_time deadline = platform::boot_now() + std::max(limit, settings().disk_allowance());
+    if (waits == disk_wait::possible) {
+        const auto rows =
+            co_await held->feature_link.disk_statement_until(std::move(sql), deadline);
+        co_return first_value(rows);
+    }
     const auto rows = co_await held->feature_link.statement_until(std::move(sql), deadline);
     co_return first_value(rows);
 }
@@ -170,12 +176,13 @@ task<result<unsigned>> server_controller::end_earlier_sessions(duration limit) {
     constexpr duration sessions_poll_interval = std::chrono::milliseconds(2);
     unsigned ended = 0;
     for (;;) {
-        auto rows = co_await held->statement_until(
+        std::string terminate = fmt::format(
             "SELECT count(pg_terminate_backend(pid)) AS number FROM "
             "pg_stat_get_activity(NULL) WHERE usesysid = (SELECT usesysid FROM "
             "pg_stat_get_activity(pg_backend_pid())) AND application_name = 'repld'"
-            " AND pid <> pg_backend_pid()",
-            deadline);
+            " AND pid NOT IN (pg_backend_pid(), {})",
+            held->feature_link.backend_pid());
+        auto rows = co_await held->statement_until(std::move(terminate), deadline);
         if (!rows) co_return std::move(rows).error();
         const auto left = static_cast<unsigned>(rows->number(0, "number").value_or(0));
         if (left == 0) co_return ended;

@@ -29,6 +29,10 @@ namespace repld::postgres {
 
 class start_gate;
 
+// Whether a statement may wait for an fsync, or for a lock that is held during one. Such statements
+// keep their order, and others use a spare connection meanwhile.
+enum class disk_wait { never, possible };
+
 class local_server {
 public:
     local_server(const local_server&) = delete;
@@ -80,7 +84,8 @@ public:
     [[nodiscard]] task<void> learn_versions();
 
     // Runs one statement in the features' session. The limit is at least the disk allowance (R53).
-    [[nodiscard]] task<result<std::string>> query_value(std::string sql, duration limit);
+    [[nodiscard]] task<result<std::string>> query_value(std::string sql, duration limit,
+                                                        disk_wait waits = disk_wait::never);
 
     // Takes back limits such as max_connections that repld raised for a start (server_limits.hpp),
     // unless a standby still needs them. Errors: those of a statement, io, corrupt.

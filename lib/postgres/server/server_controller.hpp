@@ -22,10 +22,6 @@ using wal_giver = std::function<task<result<std::string>>(wal_position from, dur
 // In the data directory after hand_over(): the password of the standbys.
 inline constexpr const char* standby_passfile = "standby.pgpass";
 
-// Whether a statement may wait for an fsync, or for a lock that is held during one. Observations
-// then use a spare connection.
-enum class disk_wait { never, possible };
-
 class server_controller : public local_server {
 public:
     server_controller(asio::any_io_executor executor, server_settings settings)

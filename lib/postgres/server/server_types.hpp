@@ -181,6 +181,8 @@ struct observation : recovery_facts, server_parameters {
     // processes, and core.standbys is not known.
     bool by_files = false;
     std::optional<error> login_failure{};
+    bool files_lack_restore_command = false;  // only with `by_files`
+    bool reads_lost_rows = false;  // it is stopped, but the temporary server has its data
     bool closed = false;       // a standby by files, which is consistent but accepts no client yet
     std::string replaying{};   // the WAL segment, while it starts
     lsn wal_end{};             // primary: flushed; standby: the larger of receive and replay
@@ -205,7 +207,7 @@ struct observation : recovery_facts, server_parameters {
         return parameters && !parameters->restore_command.empty();
     }
     [[nodiscard]] bool lacks_restore_command() const {
-        return parameters && parameters->restore_command.empty();
+        return parameters ? parameters->restore_command.empty() : files_lack_restore_command;
     }
     [[nodiscard]] bool is_gated() const { return parameters && parameters->gated; }
     [[nodiscard]] bool lacks_rewind_support() const {

@@ -15,7 +15,7 @@ namespace {
 using job_table = std::map<std::string, std::string>;
 
 // The jobs of a node that is never started. A row has a letter for each situation in which the job
-// runs: non-member, join, upgrade, switchover, server task, shutdown ("d").
+// runs: non-member, join, upgrade, switchover, server task, shutdown ("d"), election.
 job_table jobs_of(const std::string& yaml) {
     const testing::temporary_directory root;
     auto parsed =
@@ -48,16 +48,17 @@ job_table jobs_of(const std::string& yaml) {
         for (const auto& [letter, one] :
              {std::pair{'n', situation::non_member}, std::pair{'j', situation::join},
               std::pair{'u', situation::upgrade}, std::pair{'s', situation::switchover},
-              std::pair{'t', situation::server_task}, std::pair{'d', situation::shutdown}})
+              std::pair{'t', situation::server_busy}, std::pair{'d', situation::shutdown},
+              std::pair{'e', situation::election}})
             row += each->may_run_in(one) ? letter : '-';
     }
     loop.end_coroutines();
     return table;
 }
 
-const job_table jobs_of_every_node{{"HTTP listener", "njustd"}, {"host files", "njustd"},
-                                   {"listeners", "njustd"},     {"status change", "njustd"},
-                                   {"status round", "njustd"},  {"upstream login", "njustd"}};
+const job_table jobs_of_every_node{{"HTTP listener", "njustde"}, {"host files", "njustde"},
+                                   {"listeners", "njustde"},     {"status change", "njustde"},
+                                   {"status round", "njustde"},  {"upstream login", "njustde"}};
 
 }  // namespace
 
@@ -68,53 +69,55 @@ TEST_CASE("jobs: a witness runs only those of every node") {
 TEST_CASE("jobs: the situations in which those of a data node run") {
     job_table expected{
         // They inspect a server at rest.
-        {"archive gaps", "------"},
-        {"client network", "------"},
-        {"fitness", "------"},
-        {"follow trials", "------"},
-        {"replaced binary restart", "------"},
-        {"HTTP facts", "n-----"},
-        {"Patroni slots", "n-----"},
-        {"archive audit", "n-----"},
-        {"archive ledger", "n-----"},
-        {"limit overrides", "n-----"},
-        {"server health", "n-----"},
-        {"stranded receivers", "n-----"},
-        // A task of the core may be waiting for them.
-        {"slot failover", "n---t-"},
-        {"slot upkeep", "n-u-t-"},
-        {"standby upgrade", "----t-"},
+        {"archive gaps", "-------"},
+        {"fitness", "-------"},
+        {"follow trials", "-------"},
+        {"replaced binary restart", "-------"},
+        {"archive audit", "n------"},
+        {"limit overrides", "n------"},
+        {"server health", "n------"},
+        // Their findings must stay current during a long task.
+        {"HTTP facts", "njustd-"},
+        {"Patroni slots", "njustd-"},
+        {"stranded receivers", "njustd-"},
+        {"client network", "-justd-"},
+        // Clients write until the primary stops.
+        {"archive ledger", "n--s-d-"},
+        // They change the server.
+        {"archive gate setting", "n--s-de"},
+        {"slot failover", "n--stde"},
+        {"slot upkeep", "n-u-t--"},
+        {"standby upgrade", "----t--"},
         // They ask the core for changes.
-        {"leftover pause", "njust-"},
-        {"scheduled switchover", "njust-"},
+        {"leftover pause", "njust-e"},
+        {"scheduled switchover", "njust-e"},
         // They matter most while something is going on.
-        {"archive gate setting", "nj-s-d"},
-        {"archive gate state", "njustd"},
-        {"local login", "njustd"},
-        {"restore_command failures", "njustd"},
-        {"archive history and leftovers", "njustd"},
-        {"disks", "njustd"},
-        {"failover summary", "njustd"},
-        {"link refusals", "njustd"},
-        {"lost rows expiry", "njustd"},
-        {"metadata", "njustd"},
-        {"other servers", "njustd"},
-        {"outage timing", "njustd"},
-        {"pooler probe 1", "njustd"},
-        {"pooler routing", "njustd"},
-        {"reconnect", "njustd"},
-        {"replaced binary check", "njustd"},
-        {"upstream probe", "njustd"},
+        {"archive gate state", "njustde"},
+        {"local login", "njustde"},
+        {"restore_command failures", "njustde"},
+        {"archive history and leftovers", "njustde"},
+        {"disks", "njustde"},
+        {"failover summary", "njustde"},
+        {"link refusals", "njustde"},
+        {"lost rows expiry", "njustde"},
+        {"metadata", "njustde"},
+        {"other servers", "njustde"},
+        {"outage timing", "njustde"},
+        {"pooler probe 1", "njustde"},
+        {"pooler routing", "njustde"},
+        {"reconnect", "njustde"},
+        {"replaced binary check", "njustde"},
+        {"upstream probe", "njustde"},
         // They finish the work of the previous daemon.
-        {"clone cleanup", "njustd"},
-        {"last loss", "njustd"},
-        {"lost rows cleanup", "njustd"},
-        {"paused primary restart", "njustd"},
-        {"pooler release", "njustd"},
-        {"restart recovery", "njustd"},
-        {"restore recovery", "njustd"},
-        {"trial upgrade cleanup", "njustd"},
-        {"upgrade recovery", "njustd"},
+        {"clone cleanup", "njustde"},
+        {"last loss", "njustde"},
+        {"lost rows cleanup", "njustde"},
+        {"paused primary restart", "njustde"},
+        {"pooler release", "njustde"},
+        {"restart recovery", "njustde"},
+        {"restore recovery", "njustde"},
+        {"trial upgrade cleanup", "njustde"},
+        {"upgrade recovery", "njustde"},
     };
     expected.insert(jobs_of_every_node.begin(), jobs_of_every_node.end());
     const job_table declared = jobs_of(

@@ -140,12 +140,16 @@ TEST_CASE_METHOD(severity_fixture, "a reboot does not excuse a standby that must
     reboot(3);
     statuses[3] = before;
     statuses[3].streaming = false;
+    statuses[3].needs_repair = true;
     statuses[3].advice = "Clone it.";
     statuses[3].repair = api::action{api::invocation::of("standby clone", "n3")};
     pass(1s);
     expect(3, "streaming", severity_level::critical);
     CHECK(shown().nodes[2].planned.empty());
     CHECK(shown().warnings.front().action);
+    // Its last status comes after its server has stopped.
+    statuses[3] = before;
+    statuses[3].streaming = false;
     reboot(3);
     expect(3, "daemon", severity_level::critical);
 }

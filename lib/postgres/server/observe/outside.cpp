@@ -338,6 +338,7 @@ task<void> outside_view::look_at_files(observation& seen, error failure, boot_ti
     };
     seen.primary_conninfo = set("primary_conninfo");
     seen.primary_slot_name = set("primary_slot_name");
+    seen.files_lack_restore_command = set("restore_command").empty();
     seen.synchronous_standby_names = set("synchronous_standby_names");
     const std::string delay = set("recovery_min_apply_delay");
     if (seen.in_recovery && delay.find_first_of("123456789") != std::string::npos)

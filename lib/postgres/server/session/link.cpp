@@ -147,13 +147,14 @@ task<result<void>> kept_link::open(boot_time deadline) {
             (retry_at_ > deadline || (server_.is_shut_out() && !passed(retry_at_))))
             co_return *last_failure_;
         if (until(retry_at_) > duration::zero()) co_await pause_for(until(retry_at_));
-        if (yields_to_ != nullptr) {
+        if (yields_to_ != nullptr && !yields_to_->is_open()) {
             // A time-out would cost that session its connection.
             const boot_time by = std::max(deadline, platform::boot_now() + login_patience);
             auto first = co_await yields_to_->statement_until("SELECT 1", by);
             if (!first) co_return std::move(first).error();
-            if (yields_to_->elsewhere_until_) elsewhere_until_ = yields_to_->elsewhere_until_;
         }
+        if (yields_to_ != nullptr && yields_to_->elsewhere_until_)
+            elsewhere_until_ = yields_to_->elsewhere_until_;
         auto where = co_await target(deadline);
         if (!where) co_return std::move(where).error();
         if (elsewhere_until_) where->set("dbname", other_database);

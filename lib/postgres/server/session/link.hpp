@@ -140,6 +140,7 @@ public:
 
     // False: the next statement logs in first.
     [[nodiscard]] bool is_open() const { return link_ && link_->usable(); }
+    [[nodiscard]] pid_t backend_pid() const { return is_open() ? backend_.pid : 0; }
     [[nodiscard]] bool uses_walsender() const { return walsender_until_.has_value(); }
     // As 150004; 0: not known.
     [[nodiscard]] int server_version() const { return is_open() ? link_->server_version() : 0; }
