@@ -28,11 +28,11 @@ task<void> deliver_last_messages(node_parts& node) {
     const duration lease = node.state()->settings.lease_duration;
     co_await node.changes.until(all_sent, platform::boot_now() + lease);
     // A link keeps its order, so an answer proves that everything before it has arrived.
-    std::vector<task<bool>> questions;
+    std::vector<task<bool>> calls;
     for (const member& m : node.state()->members)
         if (m.id != node.id())
-            questions.push_back(node.services.peers.refresh_status(m.id, delivery_limit));
-    co_await all_of(std::move(questions));
+            calls.push_back(node.services.peers.refresh_status(m.id, delivery_limit));
+    co_await all_of(std::move(calls));
 }
 
 // Each step of a shutdown has its own limit, so TimeoutStopSec= need only catch a hung daemon.

@@ -96,10 +96,10 @@ error runs_already(const config::host_config& c, const std::string& detail) {
 
 // The pid, as text, of the daemon that answers in this run directory.
 std::optional<std::string> who_answers(const config::host_config& c) {
-    const nlohmann::json question = {{"command", "daemon status"},
-                                     {"args", nlohmann::json::object()}};
+    const nlohmann::json request = {{"command", "daemon status"},
+                                    {"args", nlohmann::json::object()}};
     const auto reply =
-        net::call_control((c.paths.run / "repld.sock").string(), question, holder_answer_limit, {});
+        net::call_control((c.paths.run / "repld.sock").string(), request, holder_answer_limit, {});
     if (!reply) return std::nullopt;
     const auto found = reply->find("result");
     if (found == reply->end() || !found->is_object() || !found->contains("pid"))

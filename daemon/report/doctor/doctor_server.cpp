@@ -272,7 +272,7 @@ void check_file_errors(const examined_node& n, const api::config_facts& config, 
         for (const diagnostic& problem : *n.report.problems)
             if (problem.check == cause_id::files) return;
     const auto errors = check_config_files(config.file_errors);
-    for (const diagnostic& e : errors) out.problem(cause_id::files, e.text, e.hint);
+    for (const diagnostic& e : errors) out.report(cause_id::files, e.text, e.hint);
     if (errors.empty()) out.ok(cause_id::files, "no errors in the configuration files");
 }
 
