@@ -24,7 +24,9 @@ struct owned_server final : test::fake_cluster {
         server_host_context context{*this, rest.events, rest.host, operations};
         context.feed = [this](event e) { feed(std::move(e)); };
         context.whose_server = [](const std::string&) { return node_id{0}; };
-        context.add_feature_facts = [](server_observation& seen) { seen.holds_pause = true; };
+        context.add_feature_facts = [](server_observation& observed) {
+            observed.holds_pause = true;
+        };
         context.clean_up_lost_rows = []() -> task<void> { co_return; };
         owner.emplace(
             postgres::server_settings{.data_directory = data, .state_directory = root.path()},
