@@ -10,7 +10,7 @@ expect lost 0
 ----
    0.000s  world the schedule begins; n1 leads
    2.000s  world the link between n1 and n2 is cut
-   3.125s  n2    not promoting this node yet: no majority (1 of 3 voters agree): "n3": the lease of "n1" is valid for another 998 ms
+   3.124s  n2    not promoting this node yet: no majority (1 of 3 voters agree): "n3": the lease of "n1" is valid for another 998 ms
    7.000s  world all faults end
    8.600s  world healed
 healed; elections 0, promotions 0, acknowledged writes lost 0

@@ -14,8 +14,8 @@ calm at 8s
    2.000s  world a storm on the network: 30% of the messages are lost, others late or twice
    3.478s  n2    not promoting this node yet: no majority (1 of 5 voters agree): "n3": the lease of "n1" is valid for another 70 ms; "n5": it has more WAL (0/303F696 on timeline 1) than the candidate (0/303E405 on timeline 1)
    3.539s  n5    not promoting this node yet: no majority (1 of 5 voters agree)
-   3.584s  n4    not promoting this node yet: no majority (1 of 5 voters agree): "n5": it has more WAL (0/303F696 on timeline 1) than the candidate (0/303E953 on timeline 1)
-   3.589s  n3    not promoting this node yet: no majority (1 of 5 voters agree): "n2": it has more WAL (0/303E405 on timeline 1) than the candidate (0/303B7E3 on timeline 1)
+   3.585s  n4    not promoting this node yet: no majority (1 of 5 voters agree): "n5": it has more WAL (0/303F696 on timeline 1) than the candidate (0/303E953 on timeline 1)
+   3.590s  n3    not promoting this node yet: no majority (1 of 5 voters agree): "n2": it has more WAL (0/303E405 on timeline 1) than the candidate (0/303B7E3 on timeline 1)
    3.874s  n2    not promoting this node yet: no majority (2 of 5 voters agree): "n4": it has more WAL (0/303E953 on timeline 1) than the candidate (0/303E405 on timeline 1); "n5": it has more WAL (0/303F696 on timeline 1) than the candidate (0/303E405 on timeline 1)
    4.202s  n5    not promoting this node yet: no majority (2 of 5 voters agree)
    5.004s  n5    requesting votes for term 2 with WAL up to 0/303F696 on timeline 1
@@ -24,14 +24,14 @@ calm at 8s
    6.311s  n5    PostgreSQL accepts writes on 0/303F6E6 on timeline 2
    6.314s  n5    this node is now the primary on timeline 2, which begins at 0/303F696
    6.321s  n5    archives 00000002.history
-   6.362s  n2    now following "n5"
-   6.391s  n3    now following "n5"
-   6.395s  n4    now following "n5"
+   6.355s  n2    now following "n5"
+   6.393s  n4    now following "n5"
+   6.394s  n3    now following "n5"
    7.000s  n1    the machine is up again
-   7.385s  n1    PostgreSQL is not running; starting it as a standby
-   7.709s  n1    rejoining this node: its WAL (0/3040E56 on timeline 1) has diverged from the cluster at 0/303F696 on timeline 1
-   7.891s  n1    throws away its WAL from 0/3040E56 on timeline 1, is now at 0/3068349 on timeline 2
-   7.964s  n1    was rewound
+   7.122s  n1    PostgreSQL is not running; starting it as a standby
+   7.275s  n1    rejoining this node: its WAL (0/3040E56 on timeline 1) has diverged from the cluster at 0/303F696 on timeline 1
+   7.784s  n1    throws away its WAL from 0/3040E56 on timeline 1, is now at 0/3065586 on timeline 2
+   7.827s  n1    was rewound
    8.000s  world all faults end
-   9.700s  world healed
+   9.600s  world healed
 healed; elections 1, promotions 1, acknowledged writes lost 6

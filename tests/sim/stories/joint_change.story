@@ -15,27 +15,27 @@ calm at 6s
    2.051s  world done: a person removes n3
    2.051s  n1    changing the voters to "n1", "n2", "n4"
    2.100s  world a partition separates n2, n4 from the others
-   2.532s  n1    blocking commits because two consecutive heartbeats did not reach a majority
+   2.536s  n1    blocking commits because two consecutive heartbeats did not reach a majority
    2.780s  n1    fencing the primary: the lease could not be renewed; no response from "n4"
    2.880s  n1    its guard fires: the deadline has passed
-   2.886s  n1    released the lease of term 1: the lease could not be renewed; no response from "n4"
-   2.886s  n1    PostgreSQL is not running; starting it as a standby
+   2.887s  n1    released the lease of term 1: the lease could not be renewed; no response from "n4"
+   2.887s  n1    PostgreSQL is not running; starting it as a standby
    2.915s  n3    "n1" released its lease: the lease could not be renewed; no response from "n4"
    3.381s  n2    not promoting this node yet: no majority (1 of 3 voters agree)
    3.386s  n4    not promoting this node yet: no majority (1 of 3 voters agree): "n2": it has more WAL (0/30424D4 on timeline 1) than the candidate (0/3042101 on timeline 1)
-   3.565s  n1    not promoting this node yet: no majority (2 of 3 voters agree)
+   3.566s  n1    not promoting this node yet: no majority (2 of 3 voters agree)
    5.572s  n2    not promoting this node yet: waiting for a better candidate: "n1" is preferred
    5.944s  n4    not promoting this node yet: waiting for a better candidate: "n1" is preferred
-   5.972s  n1    requesting votes for term 2 with WAL up to 0/3053CE1 on timeline 1
+   5.968s  n1    requesting votes for term 2 with WAL up to 0/3053CE1 on timeline 1
    6.000s  world all faults end
-   6.061s  n1    "n1" was elected primary for term 2 because this node released its lease: the lease could not be renewed; no response from "n4"
-   6.119s  n1    promoting PostgreSQL to timeline 2
-   6.212s  n1    PostgreSQL accepts writes on 0/3053D31 on timeline 2
-   6.215s  n1    this node is now the primary on timeline 2, which begins at 0/3053CE1
-   6.215s  n1    the voters are now "n1", "n2", "n4"
-   6.222s  n1    archives 00000002.history
-   6.270s  n1    "n3" is no longer a member
-   6.312s  n2    now following "n1"
-   6.338s  n4    now following "n1"
+   6.055s  n1    "n1" was elected primary for term 2 because this node released its lease: the lease could not be renewed; no response from "n4"
+   6.112s  n1    promoting PostgreSQL to timeline 2
+   6.196s  n1    PostgreSQL accepts writes on 0/3053D31 on timeline 2
+   6.196s  n1    this node is now the primary on timeline 2, which begins at 0/3053CE1
+   6.196s  n1    the voters are now "n1", "n2", "n4"
+   6.206s  n1    archives 00000002.history
+   6.252s  n1    "n3" is no longer a member
+   6.294s  n2    now following "n1"
+   6.316s  n4    now following "n1"
    7.900s  world healed
 healed; elections 1, promotions 1, acknowledged writes lost 0

@@ -20,8 +20,7 @@ at 3500ms shut_down n1 5500ms for 1500ms
 calm at 9400ms
 ----
    0.000s  world the schedule begins; n1 leads
-   0.003s  n2    now following "n1"
-   0.011s  n3    now following "n1"
+   0.023s  n3    now following "n1"
    1.900s  world n2 shuts down; it is back after 6500ms
    1.902s  n2    its host has shut down
    2.150s  world n4 shuts down; it is back after 3500ms
@@ -29,34 +28,31 @@ calm at 9400ms
    2.340s  world n5 shuts down; it is back after 5s
    2.374s  n5    its host has shut down
    3.100s  world n3 shuts down; it is back after 4s
-   3.102s  n3    its host has shut down
+   3.103s  n3    its host has shut down
    3.269s  n1    fencing the primary: the lease could not be renewed; no response from "n2", "n4", "n5"
-   3.388s  n1    its guard fires: the deadline has passed
+   3.387s  n1    its guard fires: the deadline has passed
    3.395s  n1    released the lease of term 1: the lease could not be renewed; no response from "n2", "n4", "n5"
    3.395s  n1    PostgreSQL is not running; starting it as a standby
    3.500s  world n1 shuts down; it is back after 5500ms
-   3.507s  n1    its host has shut down
+   3.500s  n1    its host has shut down
    5.652s  n4    the machine is up again
-   7.102s  n3    the machine is up again
-   7.225s  n3    PostgreSQL is not running; starting it as a standby
+   7.103s  n3    the machine is up again
+   7.275s  n3    PostgreSQL is not running; starting it as a standby
    7.374s  n5    the machine is up again
    8.402s  n2    the machine is up again
-   8.814s  n2    PostgreSQL is not running; starting it as a standby
-   8.825s  n3    not promoting this node yet: no majority (2 of 5 voters agree): "n5": it was restarted and will not vote for another 503 ms
-   9.007s  n1    the machine is up again
-   9.167s  n1    PostgreSQL is started, as a standby
-   9.372s  n3    not promoting this node yet: it may lack writes that the last primary accepted while its host was down, and is waiting up to 8 s for "n1" to return (primary_wait)
+   8.440s  n2    PostgreSQL is not running; starting it as a standby
+   8.875s  n3    not promoting this node yet: no majority (2 of 5 voters agree): "n2": it was restarted and will not vote for another 1.2 s; "n5": it was restarted and will not vote for another 451 ms
+   9.000s  n1    the machine is up again
+   9.071s  n1    PostgreSQL is not running; starting it as a standby
    9.400s  world all faults end
-   9.748s  n3    not promoting this node yet: waiting for a better candidate: "n1" has more WAL (0/301217F on timeline 1; this node has 0/3010C22 on timeline 1)
-  10.116s  n2    fetching missing WAL up to 0/3010C22 on timeline 1 from "n3" before promotion
-  10.157s  n2    not promoting this node yet: waiting for a better candidate: "n1" has more WAL (0/301217F on timeline 1; this node has 0/3010C22 on timeline 1)
-  10.600s  n1    requesting votes for term 2 with WAL up to 0/301217F on timeline 1
-  10.626s  n1    "n1" was elected primary for term 2 because the cluster had no primary
-  10.632s  n1    promoting PostgreSQL to timeline 2
-  10.687s  n1    PostgreSQL accepts writes on 0/30121CF on timeline 2
-  10.689s  n1    this node is now the primary on timeline 2, which begins at 0/301217F
-  10.697s  n1    archives 00000002.history
-  10.715s  n3    now following "n1"
-  10.721s  n2    now following "n1"
-  12.300s  world healed
+   9.462s  n3    recovered 5469B of WAL that "n1" had not sent
+   9.462s  n3    requesting votes for term 2 with WAL up to 0/301217F on timeline 1
+   9.503s  n3    "n3" was elected primary for term 2 because the cluster had no primary; "n1": it was restarted and will not vote for another 900 ms; "n2": it was restarted and will not vote for another 275 ms
+   9.584s  n3    promoting PostgreSQL to timeline 2
+   9.660s  n3    PostgreSQL accepts writes on 0/30121CF on timeline 2
+   9.662s  n3    this node is now the primary on timeline 2, which begins at 0/301217F
+   9.670s  n3    archives 00000002.history
+   9.697s  n1    now following "n3"
+   9.700s  n2    now following "n3"
+  11.200s  world healed
 healed; elections 1, promotions 1, acknowledged writes lost 0

@@ -18,8 +18,8 @@ expect leader n1 at 5s
    2.200s  world the daemon of n3 is killed; a new one starts after 50ms
    2.400s  world the daemon of n1 is killed; a new one starts after 50ms
    2.450s  n1    repld was restarted; this node remains the primary once a majority confirms its lease
-   2.458s  n1    this node remains the primary in term 2
-   2.505s  n2    now following "n1"
+   2.457s  n1    this node remains the primary in term 2
+   2.504s  n2    now following "n1"
    3.000s  world all faults end
    4.600s  world healed
 healed; elections 0, promotions 0, acknowledged writes lost 0

@@ -13,10 +13,10 @@ expect lost 0
    2.000s  n1    starting a switchover to "n2"
    2.002s  world done: a person asks for a switchover to n2
    2.070s  world n2 is cut off from everybody
-   2.572s  n1    restarting the old primary: "n2" did not receive all WAL in time: it is not responding
-   2.691s  n1    PostgreSQL accepts writes on 0/3041B6A on timeline 1
-   2.694s  n1    the switchover was rolled back: "n2" did not receive all WAL in time: it is not responding
-   3.343s  n2    not promoting this node yet: no majority (1 of 3 voters agree)
+   3.340s  n2    not promoting this node yet: no majority (1 of 3 voters agree)
+   4.189s  n1    restarting the old primary: "n2" did not receive all WAL in time: it is not responding
+   4.300s  n1    PostgreSQL accepts writes on 0/3041574 on timeline 1
+   4.305s  n1    the switchover was rolled back: "n2" did not receive all WAL in time: it is not responding
    7.000s  world all faults end
    8.600s  world healed
 healed; elections 0, promotions 0, acknowledged writes lost 0

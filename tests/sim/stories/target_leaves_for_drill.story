@@ -16,15 +16,15 @@ calm at 1481ms
    1.107s  world done: a person asks for a switchover to n3
    1.479s  world n3 leaves for a drill
    1.479s  n1    removing "n3" from the cluster
-   1.481s  world all faults end
    1.481s  world done: a person removes n3
    1.481s  n1    "n3" is no longer a member
+   1.481s  world all faults end
    1.563s  n3    PostgreSQL accepts writes on 0/300AED4 on timeline 2
-   2.298s  n1    restarting the old primary: node 3 did not receive all WAL in time: PostgreSQL is not running as a standby
-   2.361s  n1    PostgreSQL accepts writes on 0/300BC23 on timeline 1
-   2.363s  n1    the switchover was rolled back: node 3 did not receive all WAL in time: PostgreSQL is not running as a standby
+   2.299s  n1    restarting the old primary: node 3 did not receive all WAL in time: PostgreSQL is not running as a standby
+   2.377s  n1    PostgreSQL accepts writes on 0/300BC23 on timeline 1
+   2.380s  n1    the switchover was rolled back: node 3 did not receive all WAL in time: PostgreSQL is not running as a standby
    4.479s  n1    adding node "n3" to the cluster
-   4.480s  world done: n3 joins again
-   4.961s  n3    now following "n1"
-   6.481s  world healed
+   4.482s  world done: n3 joins again
+   5.151s  n3    now following "n1"
+   6.681s  world healed
 healed; elections 0, promotions 1, acknowledged writes lost 0
