@@ -179,6 +179,8 @@ void wal_fetcher::tell_salvaged(const salvage_wal& task, const server_task_done&
                              format_size(lost), durable_.name_of(task.source),
                              e.text.empty() ? "no reason was reported" : e.text),
                  evidence_of(task, e, *server_.position));
+    // No node has more than the last primary wrote.
+    if (*server_.position >= task.target) withdraw_request(standing_, *server_.position);
     // Once: a source that did not give it in time would hold up the next attempt as well.
     others_.ask_no_more_for_unsent();
 }

@@ -281,6 +281,7 @@ TEST_CASE("R43: a request ends when the salvage falls short") {
     advised.must_reach.end.value += 1000;
     promote_as_advised(w, advised);
     w.run_for(10s);
+    INFO(w.tell());
     CHECK(w.leader() == 0);
     CHECK(w.core(2).report().salvage_failed);
     CHECK(w.core(2).report().why_not_candidate == "failover is set to manual");
