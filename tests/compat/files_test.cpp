@@ -80,7 +80,8 @@ TEST_CASE("compat: the register of every state of a cluster is read, and written
         json stored = json::parse(*payload);
         // It is derived from the members; see core/previous_release.hpp.
         if (stored.contains("accepted")) stored["accepted"]["value"].erase("consecutive");
-        CHECK(testing::lost(stored, json::parse(protocol::encode_durable(*read))) == "");
+        CHECK_THAT(testing::lost(stored, json::parse(protocol::encode_durable(*read))),
+                   Catch::Equals(""));
     }
 }
 

@@ -54,11 +54,9 @@ TEST_CASE("what makes a file mean something else is a problem with its line") {
 }
 
 TEST_CASE("quotes that are closed are fine") {
-    for (const char* text :
-         {"a: \"x\"", "a: 'it''s'", "a: \"x \\\" y\"", "\xc3\xbc: 1\nb: \"x\"", "a: ''",
-          "a: \"x\n  y\"\n", "a: 'x '\nb: 2\n", "a: [\"x\", 'y']", "\"a\": \"b\"",
-          "\xef\xbb\xbf"
-          "a: \"b\""}) {
+    for (const char* text : {"a: \"x\"", "a: 'it''s'", "a: \"x \\\" y\"", "\xc3\xbc: 1\nb: \"x\"",
+                             "a: ''", "a: \"x\n  y\"\n", "a: 'x '\nb: 2\n", "a: [\"x\", 'y']",
+                             "\"a\": \"b\"", "\uFEFFa: \"b\""}) {
         INFO(text);
         CHECK(tree_problems(text).empty());
     }

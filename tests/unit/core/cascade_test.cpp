@@ -57,6 +57,8 @@ TEST_CASE("a cascaded standby moves to the primary when its upstream dies, and b
 TEST_CASE("a cascaded standby stays with its upstream when the primary moves") {
     script w(four_and_a_witness());
     put_4_behind_3(w);
+    w.clients_write = false;
+    w.run_for(1s);
     w.tasks.clear();
     w.power_off(1);
     // Of equals the one with the lowest id is elected.

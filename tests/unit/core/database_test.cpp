@@ -71,7 +71,8 @@ TEST_CASE("a primary whose disk stalls for recovery_limit is fenced if another n
         for (; seen.flush_stall < stall && !gives<fence_server>(n); seen.flush_stall += 500ms) {
             n.pass(500ms);
             for (const node_id voter : answering)
-                if (voter != n.id) n.grant_as(voter);
+                if (voter != n.id)
+                    n.grant_as(voter, [&](grant_answer& m) { m.position = seen.position; });
             n.see(seen);
         }
         return gives<fence_server>(n);
@@ -118,7 +119,8 @@ TEST_CASE("a primary whose blocking commit rule cannot be changed is fenced afte
                 if (s.loses_session) seen.rule.reset();
             }
             n.pass(500ms);
-            for (const node_id voter : answering) n.grant_as(voter);
+            for (const node_id voter : answering)
+                n.grant_as(voter, [&](grant_answer& m) { m.position = seen.position; });
             n.see(seen);
         }
         return gives<fence_server>(n);

@@ -130,12 +130,14 @@ TEST_CASE("R46: a drain that would block commits needs force, and the primary is
 TEST_CASE("R37: the preferred node wins although it has long been backing off") {
     script w({3, 0, {}, GENERATE(range<std::uint64_t>(1, 101))});
     w.create_and_join_all();
+    w.clients_write = false;  // so that both standbys have the same WAL
     w.run_for(2s);
     w.power_off(1);
     w.power_off(3);
     w.run_for(20s);
     w.power_on(3);
     REQUIRE(w.run_until([&] { return w.leader() != 0; }));
+    INFO(w.tell());
     CHECK(w.leader() == 2);
 }
 

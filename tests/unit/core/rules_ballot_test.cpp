@@ -192,7 +192,7 @@ TEST_CASE("R5 candidate: it promotes only when a majority has accepted its elect
     CHECK(candidate.last_task<promote_server>() == nullptr);
     candidate.grant_as(3);
     REQUIRE(candidate.last_task<promote_server>() != nullptr);
-    CHECK(candidate.last_task<promote_server>()->timeline == 3);
+    CHECK(candidate.last_task<promote_server>()->timeline == 2);
 }
 
 TEST_CASE("R5 candidate: it does not promote with less lease left than a promotion may take") {

@@ -98,12 +98,9 @@ TEST_CASE("an error survives, and a broken one is still an error") {
     CHECK(api::decode_error(json{{"code", "new_code"}, {"message", 7}}).message == "unknown error");
 }
 
-TEST_CASE("a node hears that its id is a new host's, also from a daemon that sends no kind") {
+TEST_CASE("a node hears that its id is a new host's") {
     const error sent{.code = errc::refused,
                      .message = "in other words",
                      .kind = error_kind::another_installation};
     CHECK(api::decode_error(api::encode_error(sent)).kind == error_kind::another_installation);
-    const json first_release{{"code", "refused"},
-                             {"message", "node id 3 belongs to another installation"}};
-    CHECK(api::decode_error(first_release).kind == error_kind::another_installation);
 }

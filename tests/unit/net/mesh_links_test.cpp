@@ -323,6 +323,7 @@ TEST_CASE("a mesh may be destroyed by its own callback") {
         own.cluster = "main";
         own.node = 2;
         own.boot = 77;
+        own.program_version = "1.0";
         return own;
     };
     callbacks.own_key = [] { return std::optional<psk>(test_key()); };

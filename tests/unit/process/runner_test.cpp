@@ -143,7 +143,8 @@ TEST_CASE("output in another encoding becomes valid UTF-8") {
     auto c = shell("printf 'f\\374r\\n'");
     std::string said;
     c.on_line = [&](std::string_view line) { said = line; };
-    CHECK(must_run(std::move(c)).output == "f\ufffdr\n");
+    const auto outcome = must_run(std::move(c));
+    CHECK(outcome.output == "f\ufffdr\n");
     CHECK(said == "f\ufffdr");
 }
 

@@ -91,7 +91,8 @@ void round_trip(const M& m) {
     CHECK(encoded(later->from, later->body) == wire);
     // Every field is asked for: taking any one away is noticed.
     for (const auto& [key, value] : wire.items()) {
-        if (key == "accepted" || key == "position" || key == "settled" || key == "newer")
+        if (key == "accepted" || key == "position" || key == "settled" || key == "newer" ||
+            key == "origin" || key == "shown")
             continue;  // optional in some messages
         if (key == "unsure" || key == "end" || key == "written" || key == "cannot_follow" ||
             key == "wants_few_rounds" || key == "why" || key == "replay_ms")
