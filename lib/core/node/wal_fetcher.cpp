@@ -90,7 +90,8 @@ bool wal_fetcher::catch_up_first(candidacy& c, bool from_stopped) {
     if (source == 0 && from_stopped && std::ranges::none_of(c.opinions, has_more) &&
         salvage_first(c, known))
         return true;
-    if (source == 0 && others_.unsent() && others_.unsent()->tried &&
+    const auto& unsent = others_.unsent();
+    if (source == 0 && unsent && (unsent->tried || c.position >= unsent->end) &&
         std::ranges::none_of(c.opinions, has_more))
         withdraw_request(standing_, c.position);
     if (source == 0 || (source_could_win && !standing_.may_fetch_from_rival())) return false;
@@ -179,8 +180,6 @@ void wal_fetcher::tell_salvaged(const salvage_wal& task, const server_task_done&
                              format_size(lost), durable_.name_of(task.source),
                              e.text.empty() ? "no reason was reported" : e.text),
                  evidence_of(task, e, *server_.position));
-    // No node has more than the last primary wrote.
-    if (*server_.position >= task.target) withdraw_request(standing_, *server_.position);
     // Once: a source that did not give it in time would hold up the next attempt as well.
     others_.ask_no_more_for_unsent();
 }
