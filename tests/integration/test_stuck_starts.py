@@ -253,14 +253,16 @@ def test_a_pid_reused_by_a_thread_of_repld_does_not_prevent_a_start(duo):
 
 def test_a_rewind_that_never_began_does_not_keep_the_server_down(new_lab):
     lab = new_lab()
-    lab.build(data=2, settings_={**PATIENT, "max_lag": "10GB", "synchronous": "0"})   # a list would need the checkpointer
+    # A synchronous promotion would need the checkpointer.
+    lab.build(data=2, settings_={**PATIENT, "max_lag": "10GB", "synchronous": "0", "failover": "manual"})
     old, new = paired.roles(lab)
-    # Without a checkpoint on the new timeline, the rewind waits.
-    os.kill(new.value("select pid from pg_stat_activity where backend_type = 'checkpointer'"), signal.SIGSTOP)
     lab.network.cut_port(old.name, new.name, old.port)
     old.sql("set synchronous_commit = local; create table lost ()")
     old.power_off()
-    wait_for(lambda: lab.primaries([new]), 60, "a failover")
+    wait_for(lambda: lab.glance(new)["leader"] is None, 30, "the lease has expired")
+    # Without a checkpoint on the new timeline, the rewind waits. Stopped any earlier, the standby would count as hung.
+    os.kill(new.value("select pid from pg_stat_activity where backend_type = 'checkpointer'"), signal.SIGSTOP)
+    new.replctl("standby", "promote", limit=60)
     lab.network.heal()   # any earlier, the kernel would still deliver the WAL
     lab.start_daemon(old, limit=30)
     wait_for(lambda: new.sql("select 1 from pg_stat_activity where client_addr = %s and query ~* 'checkpoint'", [old.address]),
