@@ -50,12 +50,12 @@ foreach(group ${groups})
 endforeach()
 add_lab_test(1 pg18 main --postgres=18 -m main)
 
-# Tier 2: every other test of every file. test_upgrade*.py need earlier releases (../compat), and test_salvage.py has no other.
+# Tier 2: every other test of every file. test_upgrade*.py need earlier releases (../compat), and test_jobs.py and test_salvage.py have no other.
 file(GLOB files CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} test_*.py)
 # These share one cluster: building one takes as long as their tests.
 set(states test_cluster.py test_privileges.py test_http.py test_page.py test_proxy.py test_patroni.py)
 set(operations test_pause.py test_operations.py test_poolers.py)
-list(REMOVE_ITEM files test_upgrade.py test_upgrade_skipping.py test_salvage.py ${states} ${operations})
+list(REMOVE_ITEM files test_upgrade.py test_upgrade_skipping.py test_jobs.py test_salvage.py ${states} ${operations})
 foreach(topic states operations)
   add_lab_test(2 extended ${topic} --extended ${${topic}} ${elsewhere})
 endforeach()
