@@ -12,7 +12,8 @@ namespace {
 constexpr duration failure_expiry = std::chrono::minutes(1);
 
 bool refuses_login(error_kind kind) {
-    return kind == error_kind::login_rejected || kind == error_kind::too_many_connections;
+    return kind == error_kind::login_rejected || kind == error_kind::too_many_connections ||
+           kind == error_kind::data_damaged;
 }
 
 // A failure of another known kind, such as a full disk, is a finding in its own right.

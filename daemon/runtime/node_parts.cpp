@@ -36,6 +36,19 @@
 
 namespace repld {
 
+namespace {
+
+// The advice depends on a fault of the server or its host, so that stays the cause. Sessions that
+// are open keep working, so a failed login explains other failures only if there is none.
+error_kind login_cause(error_kind kind, bool has_no_session) {
+    if (kind == error_kind::data_damaged || kind == error_kind::disk_full ||
+        kind == error_kind::out_of_resources)
+        return kind;
+    return has_no_session ? error_kind::login_rejected : error_kind::other;
+}
+
+}  // namespace
+
 node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging::logger& logger,
                        node_hooks hooks)
     : local_node(event_loop, std::move(start), logger, hooks),
@@ -229,8 +242,7 @@ std::vector<diagnostic> node_parts::host_troubles() const {
         all.push_back({fmt::format("repld cannot log in to PostgreSQL: {}", server->login().text),
                        server->login().hint,
                        {},
-                       // Sessions that are open keep working, so their failures have other causes.
-                       server->last().by_files ? error_kind::login_rejected : error_kind::other});
+                       login_cause(server->login().cause, server->last().by_files)});
     if (!login.entry_trouble().empty())
         all.push_back({login.entry_trouble(), "Check repld.yaml on that node."});
     if (!core.core().view().state_written)
