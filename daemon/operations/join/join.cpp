@@ -440,6 +440,21 @@ task<void> await_voters(cluster_service& cluster, const request_context& call) {
     co_await cluster.changes.until(settled, platform::boot_now() + limit);
 }
 
+// The link is measured by pings, and the first answer may take one ping interval. A quick reply
+// shows that there is nothing to wait for.
+task<void> await_round_trip(const join_context& ctx) {
+    const node_id leader = ctx.cluster.leader();
+    const auto is_measured = [&] {
+        return ctx.cluster.core().speeds().round_trip(leader) != duration::zero();
+    };
+    if (leader == 0 || leader == ctx.cluster.id() || is_measured()) co_return;
+    const boot_time asked = platform::boot_now();
+    const boot_time deadline = asked + 4 * ctx.cluster.interval();
+    co_await ctx.peers.refresh_status(leader, deadline - asked);
+    if (platform::boot_now() - asked >= pace::long_link)
+        co_await ctx.cluster.changes.until(is_measured, deadline);
+}
+
 // Nothing if the link is short, or commits never wait for this node.
 std::optional<std::string> describe_commit_cost(const join_context& ctx) {
     const cluster_state* const state = ctx.cluster.state();
@@ -488,6 +503,7 @@ task<join_reply> run_join(const join_context& ctx, node_role role, const api::jo
     if (!reply || request.dry_run) co_return reply;
     co_await await_voters(ctx.cluster, call);
     co_await await_synchronous(ctx, ctx.cluster.id(), call.progress);
+    co_await await_round_trip(ctx);
     if (auto cost = describe_commit_cost(ctx)) reply.notices.push_back(std::move(*cost));
     if (lacks_voters(ctx.cluster.state()))
         reply.notices.emplace_back(
