@@ -79,7 +79,15 @@ def test_standby_is_cut_off(trio):
     assert trio.show(primary)["term"] == term, "who comes back from a partition disturbs nobody (R19)"
 
 
-@pytest.mark.usefixtures("mode")
+@pytest.fixture
+def lasting_list(trio):
+    """A silent standby stays in the list: every change of the list holds commits for some milliseconds."""
+    trio.primary().replctl("cluster", "settings", "degrade_delay", "30s")
+    yield
+    trio.primary().replctl("cluster", "settings", "degrade_delay", "5s")
+
+
+@pytest.mark.usefixtures("mode", "lasting_list")
 def test_bridge_partition(trio):
     """Primary and one standby do not see each other, all others see both: nothing must happen."""
     primary = trio.primary()
@@ -155,6 +163,7 @@ def test_a_dead_voter_lends_its_vote(trio):
     dead.power_off()
     wait_for(lambda: dead.name not in voters(), 75, "its vote is lent")
     second.power_off()
+    primary.sql("select pg_logical_emit_message(true, 'test', '')", deadline=30)   # this commit waits out degrade_delay
     with trio.writers([primary]) as record:
         writes_continue(record, 3 * LEASE)
     for host in (dead, second):

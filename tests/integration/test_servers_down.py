@@ -146,8 +146,9 @@ def test_a_standby_with_a_full_disk_vouches_for_the_commits(new_lab, primary):
         subprocess.run(["umount", "--lazy", n3.data], check=True, timeout=20)
 
 
-def test_no_promotion_is_advised_on_a_full_disk_while_a_stopped_server_has_more_wal(new_lab):
-    lab = new_lab().build(data=3, witness=False, settings_={**SETTINGS, "failover": "manual"})
+@pytest.mark.parametrize("synchronous", ["0", "1"])
+def test_no_promotion_is_advised_on_a_full_disk_while_a_stopped_server_has_more_wal(new_lab, synchronous):
+    lab = new_lab().build(data=3, witness=False, settings_={**SETTINGS, "failover": "manual", "synchronous": synchronous})
     n1, n2, n3 = lab.data_hosts()
     commit_only_on(lab, n3, n2)
     os.chmod(n3.data, 0o777)
@@ -160,7 +161,9 @@ def test_no_promotion_is_advised_on_a_full_disk_while_a_stopped_server_has_more_
     with full_tablespace(n2):
         wait_for(lambda: [each for each in lab.glance(n2)["warnings"] if each["check"] == "disk"], 60, "the full disk is noticed")
         assert wait_for(lambda: advised("wait"), 30, "explain advises waiting")["stranded"] == [n3.name]
-    assert wait_for(lambda: advised("promote"), 60, "n2 can fetch the WAL")["may_have_more"] == [n1.name]
+    # In synchronous mode, n2 and n3 together have every acknowledged commit.
+    may_have_more = [n1.name] if synchronous == "0" else []
+    assert wait_for(lambda: advised("promote"), 60, "n2 can fetch the WAL")["may_have_more"] == may_have_more
     n2.replctl("standby", "promote", limit=90)
     assert n2.value("select count(*) from kept") == 1000
 
