@@ -119,8 +119,8 @@ def edited(host, name, change):
 def test_lost_host(lab):
     n1, n2, w = everywhere(lab)
     n1.power_off()
-    expect("lost_host", [n2, w], "failed over", "No standby is available")
-    assert findings(w) == [("n1", "daemon")]
+    expect("lost_host", [n2, w], "failed over", "no synchronous standby")
+    assert findings(w) == [("n2", "synchronous"), ("n1", "daemon")]
     wait_for(lambda: reachability_events(n2, "n1") == ["node_unreachable"], 40, "the loss is an event")
     lab.start_daemon(n1)
     wait_for(lambda: reachability_events(n2, "n1") == ["node_unreachable", "node_reachable"], 40, "so is the return")
@@ -140,7 +140,7 @@ def test_refused_login(lab):
     with edited(n1, "pg_hba.conf", lambda text: f"host all,replication all {n2.address}/32 reject\n{text}"):
         n1.sql("select pg_terminate_backend(pid) from pg_stat_activity where client_addr = %s", (n2.address,))
         expect("refused_login", [n1, n2, w], "could not log in")
-        assert findings(w) == [("n2", "connections")]
+        assert findings(w) == [("n1", "synchronous"), ("n2", "connections")]
 
 
 def test_blocked_replay(lab):
@@ -248,7 +248,7 @@ def test_full_disk(new_lab):
         subprocess.run(["dd", "if=/dev/zero", f"of={disk}/filler", "bs=1M"], check=False, capture_output=True, timeout=60)
         for _ in range(8):
             n1.sql("select pg_logical_emit_message(true, 'test', ''), pg_switch_wal()", deadline=30)
-        expect("full_disk", [n1, n2, w], "is full", "No standby is available")
+        expect("full_disk", [n1, n2, w], "is full", "no synchronous standby")
     finally:
         n2.power_off()
         subprocess.run(["umount", "-l", disk], check=True, timeout=20)
