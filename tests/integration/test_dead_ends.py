@@ -83,6 +83,9 @@ def test_a_diverged_standby_starts_although_the_archive_has_other_wal_at_its_che
     rogue = standby_of(trio)
     rest = others(trio, rogue)
     archived.expect_a_dead_end(trio)
+    # A rewind compares at least a page before the fork, and the checkpoints below remove the earlier segments.
+    end = trio.primary().value("select pg_logical_emit_message(true, 'lab', repeat('x', 10000))")
+    wait_for(lambda: rogue.value("select pg_last_wal_replay_lsn() >= %s::pg_lsn", [end]), 30, "a page of the segment is shared")
     rogue.stop_daemon()
     rogue.value("select pg_promote()")
     rogue.sql("set synchronous_commit = local; select pg_logical_emit_message(true, 'lab', repeat('x', 100000)); checkpoint")

@@ -280,14 +280,14 @@ def test_a_promotion_wakes_the_wal_summarizer(new_lab):
 
 
 def test_a_promotion_yields_to_a_ready_standby_that_was_away(new_lab):
-    """Two witnesses, so that there is a majority without either standby."""
+    """Two witnesses and asynchronous commits, so that either standby can be elected without the other."""
     needs_product()
     lab = new_lab()
     slow_disk.install(lab)
     primary, slow, ready = (lab.add(f"n{number}", number, postgres=slow_disk.SERVER) for number in (1, 2, 3))
     for number in (8, 9):
         lab.add(f"w{number}", number, role="witness")
-    lab.start(SETTINGS)
+    lab.start({**SETTINGS, "synchronous": "0"})
     slow_disk.make_backlog(primary, [slow], 60)
     replay_for_a_while(slow)
     assert ready.stop_daemon() == 0
