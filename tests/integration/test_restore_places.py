@@ -75,7 +75,8 @@ def test_a_restore_does_not_fill_the_disk_of_the_primary(new_lab):
                 assert shutil.disk_usage(primary.data).free > 16 << 20
                 primary.sql("insert into later values (0)")
         assert command.result().code == 2 and note_of(primary) is None, command.result()
-        assert shutil.disk_usage(primary.data).free > 300 << 20
+        # The kernel frees a removed file when the killed writer has closed it.
+        wait_for(lambda: shutil.disk_usage(primary.data).free > 300 << 20, 10, "the space is free again")
 
 
 # ---- tools ---------------------------------------------------------------------------------------------
