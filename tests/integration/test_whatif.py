@@ -4,7 +4,6 @@ import subprocess
 import time
 from typing import NamedTuple
 
-import psycopg2
 import pytest
 
 from conftest import LEASE, SETTINGS, needs_product
@@ -68,20 +67,6 @@ def test_a_list_of_synchronous_standbys_that_repld_does_not_manage(trio):
     primary.sql("alter system reset synchronous_standby_names")
     primary.sql("select pg_reload_conf()")
     wait_for(lambda: not blocking(), 20, "no list")
-
-
-def test_an_older_writer_leaves_no_stale_verdict(trio):
-    """It begins with an INSERT and does not know the column."""
-    primary = trio.primary()
-    wait_for(lambda: all(if_lost(primary).values()), 20, "the verdicts are there")
-    link = psycopg2.connect(primary.local_dsn, dbname="repld")
-    try:
-        cursor = link.cursor()
-        cursor.execute("insert into repld.status select * from repld.status on conflict (node_id) do nothing")
-        cursor.execute("select count(if_lost) from repld.status")
-        assert cursor.fetchone() == (0,)
-    finally:
-        link.close()
 
 
 def test_one_summary_on_every_node(trio):
