@@ -49,6 +49,7 @@ struct archive_ledger {
     segment_set unverified{};  // of earlier primaries, or waiting while the archiver failed
     segment_set overdue{};     // those of them that were last reported as a backlog
     segment_set filled{};      // queued by a later primary
+    segment_set dropped{};     // unverified ones that went to a command that stores nothing
     // The first segments of timelines whose predecessor left no report.
     std::set<std::uint64_t> unreported{};
     // Other files to verify, each with the checksum of a copy that is known to be wrong, or 0.
@@ -56,12 +57,17 @@ struct archive_ledger {
     std::optional<archive_verdict> broken{};  // until a check finds otherwise
     // Every later change of primary is verified or listed above. 0: unknown, as up to 0.5.
     timeline_id verified_from = 0;
+    bool in_use = false;    // a primary has had an archive_command that stores its files
+    bool discards = false;  // the present one stores nothing
+    // From this segment on, what its archiver has reported could not be fetched. 0: it could.
+    std::uint64_t unfetched_from = 0;
     bool operator==(const archive_ledger&) const = default;
 
     void fields(auto& field) {
         API_FIELDS(waiting);
         API_FIELDS_IF_SET(behind, newest, unverified, overdue, filled, unreported, suspects, broken,
                           verified_from);
+        API_FIELDS_IF_SET(dropped, in_use, discards, unfetched_from);
     }
 };
 

@@ -191,16 +191,22 @@ result<std::vector<process_info>> processes_with_cwd(const fs::path& directory) 
     return found;
 }
 
-result<bool> is_in_any_command_line(const std::string& text) {
-    bool found = false;
+result<std::vector<pid_t>> processes_with_argument(const std::string& text) {
+    std::vector<pid_t> found;
     auto scanned = for_each_pid([&](pid_t pid) {
         // Reading it blocks while that process waits for a disk in a page fault.
         struct stat owner {};
         if (::stat(proc_path(pid, "").c_str(), &owner) != 0 || owner.st_uid != ::geteuid()) return;
-        found = found || read_proc(pid, "cmdline").find(text) != std::string::npos;
+        if (read_proc(pid, "cmdline").find(text) != std::string::npos) found.push_back(pid);
     });
     if (!scanned) return std::move(scanned).error();
     return found;
+}
+
+result<bool> is_in_any_command_line(const std::string& text) {
+    const auto found = processes_with_argument(text);
+    if (!found) return found.error();
+    return !found->empty();
 }
 
 std::optional<bool> has_cwd(pid_t pid, const fs::path& directory) {

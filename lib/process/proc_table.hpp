@@ -45,7 +45,8 @@ struct process_info {
 [[nodiscard]] result<std::vector<process_info>> processes_with_cwd(
     const std::filesystem::path& directory);
 
-// Whether an argument of any process of this user contains `text`. Errors: io (/proc).
+// The processes of this user with an argument that contains `text`. Errors: io (/proc).
+[[nodiscard]] result<std::vector<pid_t>> processes_with_argument(const std::string& text);
 [[nodiscard]] result<bool> is_in_any_command_line(const std::string& text);
 
 // True when this process's working directory is the folder; nullopt when that cannot be known.
