@@ -9,6 +9,7 @@
 #include <fstream>
 #include <system_error>
 
+#include "async/delay.hpp"
 #include "async/disk_worker.hpp"
 #include "async/spawn.hpp"
 #include "node/change_signal.hpp"
@@ -17,6 +18,7 @@
 #include "postgres/archive/archive_fetch.hpp"
 #include "postgres/format/segment_check.hpp"
 #include "postgres/format/wal_scan.hpp"
+#include "postgres/gate/gate_state.hpp"
 
 namespace repld {
 namespace {
@@ -25,10 +27,31 @@ namespace fs = std::filesystem;
 
 constexpr duration fetch_limit = std::chrono::seconds(10);
 constexpr duration compare_limit = std::chrono::seconds(10);
-// The state directory needs it: a daemon that cannot write there leads no longer.
+// For the server.
 constexpr std::uintmax_t room_left = 64U * 1024 * 1024;
 
-// Recovery does not quote %p either, and its own path needs no quotes.
+// The place of one fetch, in the gate's spool. A command that was killed leaves its file to a later
+// fetch with the same name, or to PostgreSQL's next start.
+class fetch_place {
+public:
+    explicit fetch_place(const postgres::local_server& server)
+        : relative(fs::path(postgres::gate_spool) / fmt::format("copy.{}", made_++ % names)),
+          file(server.settings().data_directory / relative) {
+        ++in_use;
+    }
+    ~fetch_place() { --in_use; }
+    fetch_place(const fetch_place&) = delete;
+    fetch_place& operator=(const fetch_place&) = delete;
+
+    const fs::path relative;  // %p
+    const fs::path file;
+    static inline unsigned in_use = 0;
+
+private:
+    static constexpr unsigned names = 1024;
+    static inline unsigned made_ = 0;
+};
+
 bool needs_quotes(std::string_view path) {
     return path.find_first_not_of(
                "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
@@ -41,8 +64,21 @@ result<void> remove_copy(const fs::path& copy) {
     return failed ? platform::path_error("remove file", copy, failed) : result<void>();
 }
 
+// Creates nothing in a data directory that is missing or empty.
+result<void> clear_place(const fs::path& copy) {
+    const fs::path spool = copy.parent_path();
+    const fs::path temporary = spool.parent_path();
+    std::error_code failed;
+    for (const fs::path& folder : {temporary, spool}) {
+        if (fs::create_directory(folder, failed))
+            fs::permissions(folder, fs::status(folder.parent_path(), failed).permissions(), failed);
+        if (failed) return platform::path_error("create directory", folder, failed);
+    }
+    return remove_copy(copy);
+}
+
 result<void> make_room(std::uintmax_t size, const fs::path& copy) {
-    if (auto removed = remove_copy(copy); !removed) return removed;
+    if (auto cleared = clear_place(copy); !cleared) return cleared;
     std::error_code failed;
     const fs::space_info room = fs::space(copy.parent_path(), failed);
     if (failed) return platform::path_error("read directory", copy.parent_path(), failed);
@@ -77,16 +113,18 @@ task<void> drop_copy(postgres::local_server& server, fs::path got) {
 }
 
 struct archive_probe {
+    explicit archive_probe(const postgres::local_server& server) : place(server) {}
+    fetch_place place;
     change_signal wake{};
     bool ended = false;
     std::optional<bool> there{};
 };
 
 task<void> run_probe(postgres::local_server& server, std::string restore_command, std::string name,
-                     fs::path got, std::shared_ptr<archive_probe> probe) {
-    const auto given = co_await postgres::fetch_archived(
-        std::move(restore_command), server.settings().data_directory, name, got, fetch_limit);
-    std::function<result<bool>()> remove = [got, name] {
+                     std::shared_ptr<archive_probe> probe) {
+    const auto given = co_await postgres::fetch_archived(server, std::move(restore_command), name,
+                                                         probe->place.relative, fetch_limit);
+    std::function<result<bool>()> remove = [got = probe->place.file, name] {
         const bool is_wal = postgres::is_wal_file(got, name);
         std::error_code failed;
         return result<bool>(fs::remove(got, failed) && is_wal);
@@ -136,31 +174,26 @@ result<archived_copy> compare_copies(const fs::path& own, const fs::path& archiv
                                                                   : archived_copy::other;
 }
 
-bool can_fetch(const std::string& restore_command, const fs::path& to) {
-    return !restore_command.empty() && !needs_quotes(to.string());
-}
-
 task<archived_copy> compare_with_archive(postgres::local_server& server,
-                                         std::string restore_command, fs::path own,
-                                         fs::path scratch) {
+                                         std::string restore_command, fs::path own) {
     const auto size = co_await server.read_disk(async::job(size_of_file, own), compare_limit);
     if (!size) co_return archived_copy::unknown;
     copy_judge judge = std::bind_front(compare_copies, own);
-    const examined_copy found =
-        co_await examine_archived(server, std::move(restore_command), own.filename().string(),
-                                  *size, scratch / "archived-copy", std::move(judge));
+    const examined_copy found = co_await examine_archived(
+        server, std::move(restore_command), own.filename().string(), *size, std::move(judge));
     co_return found.is;
 }
 
 task<examined_copy> examine_archived(postgres::local_server& server, std::string restore_command,
-                                     std::string name, std::uintmax_t size, fs::path got,
-                                     copy_judge judge) {
+                                     std::string name, std::uintmax_t size, copy_judge judge) {
     examined_copy found;
-    if (!can_fetch(restore_command, got)) co_return found;
+    if (restore_command.empty()) co_return found;
+    const fetch_place place(server);
+    const fs::path& got = place.file;
     const auto prepared = co_await server.on_disk(async::job(make_room, size, got), compare_limit);
     if (!prepared) co_return found;
-    const auto there = co_await postgres::fetch_archived(
-        std::move(restore_command), server.settings().data_directory, name, got, fetch_limit);
+    const auto there = co_await postgres::fetch_archived(server, std::move(restore_command), name,
+                                                         place.relative, fetch_limit);
     found.absent = there == false;
     if (there.value_or(false)) {
         const auto compared =
@@ -174,17 +207,15 @@ task<examined_copy> examine_archived(postgres::local_server& server, std::string
 // A failover may be waiting, so the beginning of a segment is enough. The command is left to
 // finish: a killed barman-wal-restore leaves truncated files in its spool.
 task<std::optional<bool>> archive_has(postgres::local_server& server, std::string restore_command,
-                                      std::string name, fs::path scratch, duration limit) {
-    constexpr unsigned scratch_files = 64;
-    static unsigned calls = 0;
-    const fs::path got = scratch / fmt::format("asked-for-{}", calls++ % scratch_files);
-    if (!can_fetch(restore_command, got)) co_return false;
-    const auto prepared = co_await server.on_disk(async::job(remove_copy, got), limit);
+                                      std::string name, duration limit) {
+    if (restore_command.empty()) co_return false;
+    const auto probe = std::make_shared<archive_probe>(server);
+    const fs::path& got = probe->place.file;
+    const auto prepared = co_await server.on_disk(async::job(clear_place, got), limit);
     if (!prepared) co_return std::nullopt;
     const boot_time deadline = platform::boot_now() + limit;
     const auto executor = co_await asio::this_coro::executor;
-    const auto probe = std::make_shared<archive_probe>();
-    async::spawn(executor, run_probe(server, std::move(restore_command), name, got, probe));
+    async::spawn(executor, run_probe(server, std::move(restore_command), name, probe));
     while (!probe->ended && platform::boot_now() < deadline) {
         co_await probe->wake.next(platform::boot_now() + std::chrono::milliseconds(5));
         if (probe->ended) break;
@@ -197,19 +228,36 @@ task<std::optional<bool>> archive_has(postgres::local_server& server, std::strin
 
 task<std::optional<bool>> archive_answers(postgres::local_server& server,
                                           std::string restore_command,
-                                          std::vector<std::string> known, fs::path scratch,
-                                          duration limit) {
+                                          std::vector<std::string> known, duration limit) {
     // The names come from other members, and end up in a shell command.
     std::erase_if(known,
                   [](const std::string& name) { return name.empty() || needs_quotes(name); });
-    if (known.empty() || !can_fetch(restore_command, scratch)) co_return true;
+    if (known.empty() || restore_command.empty()) co_return true;
     const boot_time deadline = platform::boot_now() + limit;
     std::optional<bool> there = false;
     for (const std::string& name : known)
         if (there && !*there)
-            there = co_await archive_has(server, restore_command, name, scratch,
+            there = co_await archive_has(server, restore_command, name,
                                          std::max(deadline - platform::boot_now(), duration(1)));
     co_return there;
+}
+
+task<result<process::command_outcome>> try_restore_command(postgres::local_server& server,
+                                                           std::string restore_command,
+                                                           std::string name, duration limit) {
+    const fetch_place place(server);
+    const auto prepared = co_await server.on_disk(async::job(clear_place, place.file), limit);
+    if (!prepared) co_return prepared.error();
+    auto outcome = co_await postgres::run_restore_command(server, std::move(restore_command),
+                                                          std::move(name), place.relative, limit);
+    co_await drop_copy(server, place.file);
+    co_return outcome;
+}
+
+task<void> await_fetches() {
+    const boot_time deadline = platform::boot_now() + fetch_limit + std::chrono::seconds(2);
+    while (fetch_place::in_use > 0 && platform::boot_now() < deadline)
+        co_await async::delay(std::chrono::milliseconds(20));
 }
 
 bool copy_inquiry::due(const std::string& name, boot_time now) const {

@@ -14,6 +14,7 @@
 #include "async/asio.hpp"
 #include "core/time.hpp"
 #include "postgres/server/server.hpp"
+#include "process/runner.hpp"
 
 namespace repld {
 
@@ -29,14 +30,9 @@ enum class archived_copy {
 [[nodiscard]] result<archived_copy> compare_copies(const std::filesystem::path& own,
                                                    const std::filesystem::path& archived);
 
-// There is a command, and it can write to that path.
-[[nodiscard]] bool can_fetch(const std::string& restore_command, const std::filesystem::path& to);
-
-// Gets the archive's file into the folder `scratch`, and removes it there.
 [[nodiscard]] task<archived_copy> compare_with_archive(postgres::local_server& server,
                                                        std::string restore_command,
-                                                       std::filesystem::path own,
-                                                       std::filesystem::path scratch);
+                                                       std::filesystem::path own);
 
 struct examined_copy {
     archived_copy is = archived_copy::unknown;
@@ -44,24 +40,28 @@ struct examined_copy {
     std::uint32_t checksum = 0;
 };
 
-// Gets the archive's file `name`, of up to `size` bytes, as `got`, and removes it after `judge` has
-// read it off the event loop.
+// Gets the archive's file `name`, of up to `size` bytes, and removes it after `judge` has read it
+// off the event loop.
 using copy_judge = std::function<result<archived_copy>(const std::filesystem::path& got)>;
 [[nodiscard]] task<examined_copy> examine_archived(postgres::local_server& server,
                                                    std::string restore_command, std::string name,
-                                                   std::uintmax_t size, std::filesystem::path got,
-                                                   copy_judge judge);
+                                                   std::uintmax_t size, copy_judge judge);
 
 // Whether the archive gives out a file of that name; nothing: it does not answer in time.
 [[nodiscard]] task<std::optional<bool>> archive_has(postgres::local_server& server,
                                                     std::string restore_command, std::string name,
-                                                    std::filesystem::path scratch, duration limit);
+                                                    duration limit);
 // The same for any of the files that it is `known` to have. True if there is nothing to ask for.
 [[nodiscard]] task<std::optional<bool>> archive_answers(postgres::local_server& server,
                                                         std::string restore_command,
                                                         std::vector<std::string> known,
-                                                        std::filesystem::path scratch,
                                                         duration limit);
+// Runs the command for its outcome alone.
+[[nodiscard]] task<result<process::command_outcome>> try_restore_command(
+    postgres::local_server& server, std::string restore_command, std::string name, duration limit);
+// All of these fetch into the data directory, and pg_rewind fails if a file appears or disappears
+// there. Waits for those that are running, for as long as an ordinary one may take.
+[[nodiscard]] task<void> await_fetches();
 
 // Decides when the archive's copies of refused files are fetched, and the messages about them.
 // Pure.

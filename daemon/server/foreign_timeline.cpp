@@ -36,12 +36,12 @@ void foreign_timeline::suspect(timeline_id timeline) {
 }
 
 task<void> foreign_timeline::look(postgres::local_server& server, std::string restore_command,
-                                  timeline_id living, std::filesystem::path scratch) {
+                                  timeline_id living) {
     asked_for_ = living;
     std::optional<bool> there = true;
     for (timeline_id next = living + 1;
          there.value_or(false) && next <= living + foreign_timelines_max; ++next) {
-        there = co_await archive_has(server, restore_command, postgres::history_name(next), scratch,
+        there = co_await archive_has(server, restore_command, postgres::history_name(next),
                                      primary_ask_limit);
         if (there && next == living + 1) found_ = *there ? next : 0;
         if (there.value_or(false)) highest_ = std::max(highest_, next);
@@ -63,8 +63,7 @@ result<timeline_id> foreign_target(const std::filesystem::path& data, const wal_
 }
 
 task<timeline_check> check_new_timeline(postgres::local_server& server, promote_server wanted,
-                                        postgres::promotion_facts own,
-                                        std::filesystem::path scratch) {
+                                        postgres::promotion_facts own) {
     using newest_and_command = std::pair<timeline_id, std::string>;
     std::function<result<newest_and_command>()> read = [data = server.settings().data_directory] {
         return result<newest_and_command>(
@@ -85,17 +84,16 @@ task<timeline_check> check_new_timeline(postgres::local_server& server, promote_
         history > 1 && !wanted.archived.empty())
         known.insert(known.begin(), postgres::history_name(history));
     std::vector<task<std::optional<bool>>> probes;
+    probes.push_back(archive_answers(server, command, std::move(known), promotion_ask_limit));
     probes.push_back(
-        archive_answers(server, command, std::move(known), scratch, promotion_ask_limit));
-    probes.push_back(archive_has(server, command, postgres::history_name(wanted.timeline), scratch,
-                                 promotion_ask_limit));
+        archive_has(server, command, postgres::history_name(wanted.timeline), promotion_ask_limit));
     // Its history file may have been removed. A timeline that forked earlier and overlaps the new
     // one includes this segment.
     const auto ask_for_segment = [&](timeline_id timeline) {
         const std::uint64_t size = own.segment_size;
         probes.push_back(archive_has(
             server, command, postgres::segment_name({timeline, own.end.end.value / size}, size),
-            scratch, promotion_ask_limit));
+            promotion_ask_limit));
     };
     if (own.segment_size != 0) ask_for_segment(wanted.timeline);
     const bool asks_for_more = postgres::may_use_archive(own);

@@ -23,8 +23,8 @@ public:
     // From time to time. Precondition for look(): the archive has every history file up to
     // `living`.
     [[nodiscard]] bool is_due(timeline_id living) const;
-    task<void> look(postgres::local_server& server, std::string restore_command, timeline_id living,
-                    std::filesystem::path scratch);
+    task<void> look(postgres::local_server& server, std::string restore_command,
+                    timeline_id living);
     // A member's server is on this timeline. If that is news, looks are due for a while.
     void suspect(timeline_id timeline);
     // 0: none above `living`, as far as is known.
@@ -60,7 +60,6 @@ struct timeline_check {
 // R26, before a promotion.
 [[nodiscard]] task<timeline_check> check_new_timeline(postgres::local_server& server,
                                                       promote_server wanted,
-                                                      postgres::promotion_facts own,
-                                                      std::filesystem::path scratch);
+                                                      postgres::promotion_facts own);
 
 }  // namespace repld

@@ -8,7 +8,6 @@
 #include "logging/redact.hpp"
 #include "node/limits.hpp"
 #include "platform/boottime.hpp"
-#include "postgres/archive/archive_fetch.hpp"
 #include "postgres/format/wal_file.hpp"
 #include "postgres/gate/gate_state.hpp"
 #include "server/archived_copy.hpp"
@@ -83,19 +82,10 @@ private:
 
     // A server that streams, or has been promoted, does not run the command again.
     task<void> recheck() {
-        const std::filesystem::path copy = context_.host.config.paths.state / "rechecked-copy";
-        if (!last_.parameters) co_return;
-        const std::string command = last_.parameters->restore_command;
-        if (!can_fetch(command, copy)) co_return;
-        const auto outcome = co_await postgres::run_restore_command(
-            command, server_.settings().data_directory, failure_.name, copy,
-            std::max(pause_, suspicious_fetch_time));
-        std::function<result<bool>()> remove = [copy] {
-            std::error_code failed;
-            return result<bool>(std::filesystem::remove(copy, failed));
-        };
-        const auto removed = co_await server_.read_disk(std::move(remove), look_limit);
-        static_cast<void>(removed.has_value());
+        if (!last_.has_restore_command()) co_return;
+        const auto outcome =
+            co_await try_restore_command(server_, last_.parameters->restore_command, failure_.name,
+                                         std::max(pause_, suspicious_fetch_time));
         pause_ = std::min(2 * pause_, longest_recheck_pause);
         recheck_at_ = platform::boot_now() + pause_;
         if (!outcome || outcome->timed_out || outcome->signal != 0 ||

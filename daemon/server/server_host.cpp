@@ -291,7 +291,7 @@ task<server_task_done> server_host::one(promote_server t) {
         co_return failed(error{errc::refused, "a recovery target would cut off received WAL"});
     tasks_.progress().doing = server_activity::promoting;
     postgres::promotion_facts own = archive_gate_.promotion_facts(t);
-    auto number = co_await check_new_timeline(server_, t, own, context_.host.config.paths.state);
+    auto number = co_await check_new_timeline(server_, t, own);
     if (t.asks_archive) archive_has_more_ = number.has_more;
     // The start that follows installs the gate.
     if (number.hangs && archive_gate_.needs_restart())

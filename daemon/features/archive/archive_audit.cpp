@@ -126,7 +126,7 @@ public:
         std::vector<std::string> known{now_.archived};
         if (now_.timeline > 1) known.push_back(postgres::history_name(now_.timeline));
         const auto answers = co_await archive_answers(server_.instance(), now_.restore_command,
-                                                      std::move(known), state_, search_limit);
+                                                      std::move(known), search_limit);
         // Before and after a run, or it may have come back in between.
         if (answered_before && answers.value_or(false)) found.tainted = false;
         answered_ = answers.value_or(false);
@@ -148,8 +148,10 @@ private:
     }
 
     task<examined_copy> fetch(std::string name, copy_judge judge) {
-        return examine_archived(server_.instance(), now_.restore_command, std::move(name),
-                                segment_size_, state_ / "audited-copy", std::move(judge));
+        // A rewind may have begun since this run did; see await_fetches().
+        std::string command = server_.busy() && now_.timeline == 0 ? "" : now_.restore_command;
+        return examine_archived(server_.instance(), std::move(command), std::move(name),
+                                segment_size_, std::move(judge));
     }
 
     // Fetches the file unless the last answer is recent. `judge` empty: compares it with `own`.
@@ -263,8 +265,8 @@ private:
         }
         if (!now_.tainted || foreign_) co_return;
         const std::string next = segment_ahead(1);
-        const auto there = co_await archive_has(server_.instance(), now_.restore_command, next,
-                                                state_, search_limit);
+        const auto there =
+            co_await archive_has(server_.instance(), now_.restore_command, next, search_limit);
         co_await server_.observe();
         foreign_ = there.value_or(true);
         if (there.value_or(false) && next == segment_ahead(1))

@@ -161,7 +161,7 @@ task<duration> archive_keeper::serve_primary() {
         co_await prove_fetchable();
         if (!foreign_.is_due(living)) co_return archive_pause::seldom;
         std::string command = co_await archiver_.restore_command();
-        co_await foreign_.look(server_, std::move(command), living, host_.config.paths.state);
+        co_await foreign_.look(server_, std::move(command), living);
         co_return archive_pause::seldom;
     }
     // Settling the history files of many earlier timelines can take minutes.
@@ -192,8 +192,8 @@ task<void> archive_keeper::prove_fetchable() {
     if (std::string earlier = std::exchange(unfetched_, name); !earlier.empty())
         name = std::move(earlier);
     std::string command = co_await archiver_.restore_command();
-    const auto there = co_await archive_has(server_, std::move(command), std::move(name),
-                                            host_.config.paths.state, archive_look_limit);
+    const auto there =
+        co_await archive_has(server_, std::move(command), std::move(name), archive_look_limit);
     if (there.value_or(false)) {
         fetchable_with_ = archiver_.facts().command;
         unfetched_.clear();
@@ -285,7 +285,9 @@ task<std::string> archive_keeper::finish(duration limit) {
     const turn mine(*this);
     // The command that was running does not use up the time, unless the archive hangs.
     const boot_time now = platform::boot_now();
-    co_return co_await leftovers_.finish(now < begun + limit ? now + limit : now, limit);
+    std::string left = co_await leftovers_.finish(now < begun + limit ? now + limit : now, limit);
+    co_await await_fetches();
+    co_return left;
 }
 
 }  // namespace repld

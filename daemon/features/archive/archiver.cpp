@@ -109,8 +109,7 @@ task<bool> local_archiver::give_marks_back() {
 task<archived_copy> local_archiver::compare(std::string name) {
     const fs::path file = server_.settings().data_directory / "pg_wal" / name;
     std::string command = co_await restore_command();
-    co_return co_await compare_with_archive(server_, std::move(command), file,
-                                            host_.config.paths.state);
+    co_return co_await compare_with_archive(server_, std::move(command), file);
 }
 
 // Up to version 13 the server keeps the value of its last start.

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "features/archive/archive_marks.hpp"
+#include "features/archive/archive_round.hpp"
 #include "node/services.hpp"
 #include "postgres/archive/archive_order.hpp"
 #include "server/archived_copy.hpp"

@@ -275,8 +275,8 @@ task<bool> gap_check::answers() {
     if (timeline() == 1 && !ledger().unverified.empty())
         known = {path_.name(ledger().waiting.begin - 1),
                  path_.name(ledger().unverified.front().begin - 1)};
-    const auto there = co_await archive_answers(server_, command_, std::move(known),
-                                                node_.host.config.paths.state, gap_step_limit);
+    const auto there =
+        co_await archive_answers(server_, command_, std::move(known), gap_step_limit);
     co_return there.value_or(false);
 }
 
@@ -284,8 +284,8 @@ task<bool> gap_check::answers() {
 task<bool> gap_check::is_overtaken(postgres::segment_number number) {
     const postgres::segment_number waits = ledger().waiting.begin;
     if (fetchable_ <= number && waits > number + 1) {
-        const auto there = co_await archive_has(server_, command_, path_.name(waits - 1),
-                                                node_.host.config.paths.state, gap_step_limit);
+        const auto there =
+            co_await archive_has(server_, command_, path_.name(waits - 1), gap_step_limit);
         if (there.value_or(false)) fetchable_ = waits - 1;
     }
     co_return fetchable_ > number;
@@ -309,8 +309,7 @@ task<examined_copy> gap_check::fetch(std::string name) {
     examined_copy copy;
     const copy_judge judge = std::bind_front(judge_archived, in_wal(name), path_.segment_size());
     for (int attempt = 0; attempt < 2 && !found_.unanswered && is_current(); ++attempt) {
-        copy = co_await examine_archived(server_, command_, name, path_.segment_size(),
-                                         node_.host.config.paths.state / "verified-copy", judge);
+        copy = co_await examine_archived(server_, command_, name, path_.segment_size(), judge);
         if (!path_.includes(name)) break;
         if (copy.absent) copy.absent = co_await answers();
         if (!copy.absent) break;

@@ -161,8 +161,8 @@ task<void> leftover_wal::withhold_discarded(std::vector<std::string>& waiting, b
     // The ledger may be some seconds old.
     if (last_chance && !awaited.empty()) {
         std::string command = co_await archiver_.restore_command();
-        const auto there = co_await archive_has(server_, std::move(command), std::move(awaited),
-                                                host_.config.paths.state, fork_probe_limit);
+        const auto there =
+            co_await archive_has(server_, std::move(command), std::move(awaited), fork_probe_limit);
         if (there.value_or(false)) withheld_.clear();
     }
     std::erase_if(waiting, [this](const std::string& name) { return withheld_.contains(name); });
@@ -231,6 +231,7 @@ task<archive_answer> leftover_wal::archive_one(std::string name) {
             process::shell_command(((*mode & S_IRGRP) != 0 ? "umask 027; " : "") +
                                    postgres::archive_command_for(archiver_.facts().command, name));
         what.working_dir = data;
+        what.extra_env = co_await server_.command_environment();
         const auto outcome = co_await process::run_command(std::move(what), archive_command_limit);
         const bool taken = outcome && outcome->succeeded();
         const bool ended = !outcome || ended_by_itself(*outcome);

@@ -12,16 +12,24 @@
 
 namespace repld::postgres {
 
+class local_server;
+
 // restore_command for one file.
 [[nodiscard]] std::string restore_command_for(std::string_view command, const std::string& name,
                                               const std::string& to);
 
-// Copies the archive's file `name` to `to`, which may be relative to the data directory.
+// Copies the archive's file `name` to `to`, as the server would: in its environment and its data
+// directory. Precondition: `to` is relative, since commands put the data directory in front of it.
 [[nodiscard]] task<result<process::command_outcome>> run_restore_command(
-    std::string restore_command, std::filesystem::path data_directory, std::string name,
-    std::filesystem::path to, duration limit);
+    local_server& server, std::string restore_command, std::string name, std::filesystem::path to,
+    duration limit);
 // The same. False: the archive lacks it, or failed; the exit code does not tell which. Nothing: no
 // answer in time.
+[[nodiscard]] task<std::optional<bool>> fetch_archived(local_server& server,
+                                                       std::string restore_command,
+                                                       std::string name, std::filesystem::path to,
+                                                       duration limit);
+// The same for a server that the daemon starts in its own environment.
 [[nodiscard]] task<std::optional<bool>> fetch_archived(std::string restore_command,
                                                        std::filesystem::path data_directory,
                                                        std::string name, std::filesystem::path to,

@@ -125,7 +125,7 @@ task<result<void>> fetch_segment(local_server& server, std::string conninfo_text
                             "and run \"replctl node rejoin\"",
                             "", "", error_kind::rewind_lacks_wal};
         const auto archived =
-            co_await fetch_archived(*archive, data, name, fetched_name, archived_segment_limit);
+            co_await fetch_archived(server, *archive, name, fetched_name, archived_segment_limit);
         if (!archived.value_or(false))
             co_return error{errc::refused, "neither the source nor the archive has it", "", "",
                             error_kind::rewind_lacks_wal};

@@ -102,6 +102,10 @@ public:
     // As in torn_record.hpp, and without waiting for other disk work.
     [[nodiscard]] task<result<bool>> has_skipped_fork(timeline_id reached, duration limit);
 
+    // The environment in which the server runs archive_command and restore_command: that of the
+    // last postmaster, or else what a start would add to the daemon's.
+    [[nodiscard]] task<std::map<std::string, std::string>> command_environment();
+
     // Gives an archive_command that has outlived the server a few seconds, and then kills it.
     [[nodiscard]] task<void> finish_archive_command();
 

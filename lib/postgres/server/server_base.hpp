@@ -61,7 +61,9 @@ struct server_base : std::enable_shared_from_this<server_base> {
     [[nodiscard]] bool is_shut_out() const {
         return shut_out.pid != 0 && shut_out == last_postmaster;
     }
-    std::string config_file{};  // of the last server that answered
+    std::string config_file{};                         // of the last server that answered
+    std::map<std::string, std::string> environment{};  // of the last postmaster that was read
+    process_life environment_of{};
     std::uint64_t segment_size = 0;
     wal_position primary_wal{};    // a primary's flushed WAL at the last answer; a standby: none
     process_life last_answered{};  // the postmaster of that answer

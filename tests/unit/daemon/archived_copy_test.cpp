@@ -28,9 +28,8 @@ TEST_CASE("a file in the archive that ends too early is half of one") {
 }
 
 TEST_CASE("restore_command gets its words as recovery gives them") {
-    CHECK(
-        postgres::restore_command_for("cp /archive/%f \"%p\"", "00000002.history", "/state/copy") ==
-        "cp /archive/00000002.history \"/state/copy\"");
+    CHECK(postgres::restore_command_for("cp /archive/%f \"%p\"", "00000002.history", "base/copy") ==
+          "cp /archive/00000002.history \"base/copy\"");
     CHECK(postgres::restore_command_for("get %%f %r %x %", "a", "b") ==
           "get %f 000000010000000000000000 %x %");
 }

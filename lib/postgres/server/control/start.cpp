@@ -161,6 +161,23 @@ std::map<std::string, std::string> debian_environment(const fs::path& data_direc
     return found;
 }
 
+// The postmaster keeps its own intact; only its children overwrite theirs with a process title.
+result<std::map<std::string, std::string>> environment_of(const process_life& postmaster) {
+    std::map<std::string, std::string> found;
+    std::istringstream entries(process::read_proc(postmaster.pid, "environ"));
+    for (std::string entry; std::getline(entries, entry, '\0');)
+        if (const auto equals = entry.find('='); equals != std::string::npos && equals != 0)
+            found.emplace(entry.substr(0, equals), entry.substr(equals + 1));
+    if (!lives(postmaster)) found.clear();
+    return found;
+}
+
+result<std::map<std::string, std::string>> environment_of_start(const fs::path& data_directory) {
+    auto found = debian_environment(data_directory);
+    found["PGDATA"] = data_directory.string();
+    return found;
+}
+
 struct pg_ctl_start {
     std::string arguments{};  // see start_arguments()
     std::string log{};        // the file that pg_ctl gives the server for its output
@@ -464,6 +481,23 @@ task<result<void>> server_starter::attempt(run& current, const start_plan& plan)
                                  "max_replication_slots no longer allows: {}",
                                  fmt::join(current.rejected.names, ", ")));
     co_return co_await launch(current, file_edits(current, plan));
+}
+
+task<std::map<std::string, std::string>> local_server::command_environment() {
+    const auto held = state_;
+    const process_life postmaster = held->last_postmaster;
+    if (postmaster.pid != 0 && !(held->environment_of == postmaster)) {
+        auto read =
+            co_await held->looking.run(async::job(environment_of, postmaster), limits_limit);
+        if (read && !read->empty()) {
+            held->environment = std::move(*read);
+            held->environment_of = postmaster;
+        }
+    }
+    if (!held->environment.empty()) co_return held->environment;
+    auto added = co_await held->looking.run(
+        async::job(environment_of_start, held->settings.data_directory), limits_limit);
+    co_return added ? std::move(*added) : held->environment;
 }
 
 task<result<void>> server_starter::start(std::optional<upstream_target> upstream, duration limit) {
