@@ -4,7 +4,7 @@ configure_file(report/status/page_text.hpp.in ${CMAKE_CURRENT_BINARY_DIR}/report
 
 # A library plus main, so that tests link the same code.
 repld_library(repld_daemon EXCLUDE "^(helpers/|main.cpp)"
-  UNITS operations "node|policy|features/(archive|hooks|lost_rows|metadata|peers|poolers|security|slots)")
+  UNITS operations "node|policy|features/(archive|damage|hooks|lost_rows|metadata|peers|poolers|security|slots)")
 target_include_directories(repld_daemon PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_CURRENT_BINARY_DIR})
 target_link_libraries(repld_daemon PUBLIC repld_core repld_protocol repld_platform repld_logging
   repld_config repld_storage repld_process repld_net repld_postgres repld_schema repld_guard

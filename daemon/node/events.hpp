@@ -1,12 +1,17 @@
 // Where a feature reports what happens. It does no I/O besides the log, so tests use it as it is.
 #pragma once
 
+#include <memory>
+
 #include "logging/log.hpp"
 #include "node/event_history.hpp"
 #include "node/health.hpp"
 #include "platform/boottime.hpp"
 
 namespace repld {
+
+class damage_record;
+[[nodiscard]] std::shared_ptr<damage_record> make_damage_record();
 
 struct event_service {
     event_service(logging::logger& logger, node_id self)
@@ -18,6 +23,12 @@ struct event_service {
     logging::logger& log;
     event_history history;
     health_monitor health;
+
+private:
+    std::shared_ptr<damage_record> damage_ = make_damage_record();
+
+public:
+    damage_record& damage = *damage_;  // node/damage_record.hpp
 };
 
 }  // namespace repld

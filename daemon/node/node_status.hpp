@@ -72,6 +72,7 @@ struct node_status {
     // The history files up to this timeline's are in the archive, as far as it knows; 0: unknown.
     timeline_id archived_history = 0;
     std::optional<api::archive_status> archive;  // nothing: archiving is off
+    std::optional<std::uint32_t> damage;         // damage_record::digest(); nothing: it keeps none
     std::vector<diagnostic> troubles;            // problems there that an operator has to solve
     std::vector<diagnostic> notices;
     // The fingerprint of the certificate that it shows; empty: none.
@@ -179,6 +180,7 @@ struct node_status {
         field.if_set("why_fitness_unknown", why_fitness_unknown);
         field.if_set("cannot_follow", cannot_follow);
         field.if_set("archive", archive);
+        field.if_set("damage", damage);
         field.if_set("unprotected", unprotected);
         field("advice", advice);
         field.if_set("commit_obstacles", commits);

@@ -164,6 +164,7 @@ void node_parts::add_cluster_commands() {
                          {services, peers, rooms, failovers,
                           [this] { return inquiry.check_configuration(); }, operations, findings});
     failovers.add_commands(commands);
+    damage.add_commands(commands);
     add_whatif_command(commands, {services.cluster, services.peers, concern_sources});
     add_control_commands(
         commands, {services, poolers, upgrade, maintenance ? &maintenance->paused_primary : nullptr,
@@ -178,6 +179,7 @@ void node_parts::add_jobs() {
     listening.add_jobs(jobs);
     login.add_jobs(jobs);
     http.add_jobs(jobs);
+    damage.add_jobs(jobs);
     if (!server) return;
     server->add_jobs(jobs);
     archive->add_jobs(jobs);
@@ -188,6 +190,7 @@ void node_parts::add_jobs() {
               .run = at_once([this] { peers.check_refusals(); })});
     metadata.add_jobs(jobs);
     lost::add_expiry_job(jobs, services);
+    extractor->add_jobs(jobs);
     failovers.add_jobs(jobs);
     slots.add_jobs(jobs);
     add_patroni_slots_job(jobs, {services, slots});

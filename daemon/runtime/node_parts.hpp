@@ -7,6 +7,7 @@
 
 #include "api/promotion_concern.hpp"
 #include "async/disk_worker.hpp"
+#include "features/damage/damage_keeper.hpp"
 #include "features/maintenance/maintenance.hpp"
 #include "features/metadata/metadata.hpp"
 #include "features/parameters/fitness_watch.hpp"
@@ -77,6 +78,7 @@ public:
                             [this](node_id of) { server->needs_lost_wal(of); }};
     metadata_keeper metadata{services, board,
                              [this] { return whatif_verdicts(services.cluster, services.peers); }};
+    damage_keeper damage{services};
     failover_summaries failovers{services};
     asked_switchovers asked;
     follow_trials trials{services};

@@ -112,7 +112,6 @@ void server_host::add_jobs(scheduler& jobs) {
     archive_gate_.add_jobs(jobs);
     add_restore_command_job(jobs, server_, context_, last_);
     login_.add_jobs(jobs);
-    jobs.add_once("last loss", [this] { return rejoin_.load(); });
     jobs.add_once("clone cleanup", [this] { return copies_.sweep(); });
     jobs.add_once("lost rows cleanup", context_.clean_up_lost_rows);
 }

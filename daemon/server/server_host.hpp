@@ -75,9 +75,6 @@ public:
     task<result<std::vector<std::string>>> save_lost_data(rejoin_server t);
     [[nodiscard]] const server_copies& copies() const { return copies_; }
     [[nodiscard]] postgres::local_server& server() { return server_; }
-    [[nodiscard]] const std::optional<last_loss::record>& gave_up() const {
-        return rejoin_.loss().get();
-    }
     // Looks now. Returns the observation and feeds it to the core.
     task<postgres::observation> look();
     // R35: some bytes of the WAL of this host's dead primary, from that position on. Errors:

@@ -135,10 +135,7 @@ task<result<std::string>> server_rejoin::clone_again(std::string source, std::st
     const std::string from = copies_.wish()->command.empty() ? "" : " with the clone command";
     std::string lost;
     const auto set_aside = co_await set_wal_aside(t);
-    if (set_aside) {
-        lost = ", " + postgres::describe(*set_aside);
-        co_await loss_.note(*set_aside, t.own.timeline);
-    }
+    if (set_aside) lost = ", " + postgres::describe(*set_aside);
     // It fails only after a refused rewind, before which the rows were saved already.
     static_cast<void>(co_await save_lost_rows(t));
     const auto used = co_await copies_.use();
@@ -186,10 +183,7 @@ task<result<std::string>> server_rejoin::run(rejoin_server t) {
     request.waits_for = [this](const std::string& what) { progress_.waits_for = what; };
     request.before_change = [this] { return marks_.note_rewound(true); };
     auto report = co_await postgres::rewind(server_, std::move(request));
-    if (report) {
-        co_await loss_.note(report->lost, t.own.timeline);
-        co_return report->text;
-    }
+    if (report) co_return report->text;
     const error& why = report.error();
     // Refused before anything was changed: it can be started as it was.
     const auto marks = co_await marks_.find();

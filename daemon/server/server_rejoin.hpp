@@ -11,7 +11,6 @@
 #include "core/time.hpp"
 #include "postgres/rewind/lost_wal.hpp"
 #include "postgres/server/server_controller.hpp"
-#include "server/last_loss.hpp"
 #include "server/rewind_marks.hpp"
 #include "server/server_context.hpp"
 #include "server/server_copies.hpp"
@@ -36,8 +35,6 @@ public:
     // Saves the WAL and the rows that a clone would destroy, and may leave the server stopped.
     // Returns a line for each thing that was saved, or could not be.
     task<std::vector<std::string>> save_lost_data(rejoin_server t);
-    [[nodiscard]] const last_loss& loss() const { return loss_; }
-    task<void> load() { return loss_.load(); }
     // By the last run().
     [[nodiscard]] clone_origin cloned() const { return cloned_; }
 
@@ -55,7 +52,6 @@ private:
     rewind_marks marks_;
     server_repair repair_;
     clone_origin cloned_ = clone_origin::none;
-    last_loss loss_{context_.host, context_.events.log};
 };
 
 }  // namespace repld

@@ -81,6 +81,7 @@ constexpr cause_traits rows[] = {
     {cause_id::limits, "limits", critical},
     {cause_id::links, "links", critical, {intended_peer_host_down, peer_host_down}},
     {cause_id::logical_slots, "logical slots", critical, {local_login}},
+    {cause_id::lost_commits, "lost commits", critical},
     {cause_id::lost_rows, "lost rows", warning},
     {cause_id::measure, "measure", critical},
     {cause_id::metadata,

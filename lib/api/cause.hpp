@@ -78,6 +78,7 @@ enum class cause_id {
     limits,
     links,
     logical_slots,
+    lost_commits,
     lost_rows,
     measure,
     metadata,

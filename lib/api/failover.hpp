@@ -37,6 +37,8 @@ struct failover_summary {
     // It began before the new primary's daemon started, or its end has not been seen.
     bool outage_is_minimum = false;
     failover_loss loss = failover_loss::unknown;
+    // While the loss is unknown: only a commit whose wait for a standby was cut short can be lost.
+    bool synchronous = false;
     std::uint64_t lost_bytes = 0;
     std::optional<double> loss_window_seconds{};
     // The outage, once it has ended.
@@ -52,7 +54,7 @@ struct failover_summary {
         API_FIELDS(failed_id, failed, promoted, timeline, cause, choice, outage_seconds,
                    outage_is_minimum, loss, lost_bytes, loss_window_seconds, age_seconds, resolved,
                    sentences);
-        API_FIELDS_IF_SET(commit_outage_seconds, promotion_seconds);
+        API_FIELDS_IF_SET(commit_outage_seconds, promotion_seconds, synchronous);
     }
 };
 

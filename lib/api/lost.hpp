@@ -6,6 +6,7 @@
 
 #include "api/codec.hpp"
 #include "api/command.hpp"
+#include "api/damage.hpp"
 #include "core/hex.hpp"
 #include "core/utf8.hpp"
 
@@ -271,10 +272,12 @@ struct lost_list_response {
     std::vector<std::string> warnings{};  // why the list may be incomplete
     std::uint64_t system_identifier = 0;
     std::string role{};  // of postgres.conninfo
+    std::vector<incident_verdict> verdicts{};
+    std::vector<std::string> open{};  // a clause for each loss that awaits an acknowledgement
 
     void fields(auto& field) {
         API_FIELDS(reports, warnings);
-        API_FIELDS_IF_SET(system_identifier, role);
+        API_FIELDS_IF_SET(system_identifier, role, verdicts, open);
     }
 };
 

@@ -11,7 +11,7 @@ inline constexpr std::string_view event_names =
     "cluster_restart_stopped cluster_restarted commits_held "
     "commits_released confirmed_wal_lost could_not_follow elected election election_deferred "
     "era_ended "
-    "failover_limit failover_summary commits_resumed "
+    "failover_limit failover_loss failover_summary commits_resumed loss_acknowledged "
     "failovers_acknowledged fence fence_command fence_command_failed fence_failed follow_failed "
     "force_quorum guard_answers guard_attached guard_back guard_failed guard_fenced guard_lost "
     "guard_silent hook hook_failed key_changed login_refused login_works lost_rows namesake "

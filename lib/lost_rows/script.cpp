@@ -204,7 +204,8 @@ void write_script(const api::lost_report& report, const std::vector<api::lost_ro
                   const present_data& present, const script_options& options,
                   const script_printer& print, script_totals& totals) {
     print("\n");
-    for (const std::string& line : incident_lines(report)) print(fmt::format("-- {}\n", line));
+    for (const std::string& line : incident_lines(report, options.verdict))
+        print(fmt::format("-- {}\n", line));
     for (const api::lost_omission& omission : report.omissions)
         print(fmt::format("-- OMITTED: {}\n", omission_text(omission)));
     if (!report.groups && !rows.empty())

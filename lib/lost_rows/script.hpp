@@ -13,6 +13,7 @@ struct script_options {
     bool partial = false;  // also the conflict-free statements of groups that cannot be whole
     std::uint64_t system_identifier = 0;
     std::string role{};  // repld's, which records the restored groups
+    std::optional<api::incident_verdict> verdict{};
 };
 
 // Of the reports of one incident.

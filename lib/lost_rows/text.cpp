@@ -56,15 +56,24 @@ std::string omission_text(const api::lost_omission& omission) {
     return fmt::format("{} ({})", text, printable(omission.detail.bytes));
 }
 
-std::vector<std::string> incident_lines(const api::lost_report& report) {
+std::vector<std::string> incident_lines(const api::lost_report& report,
+                                        const std::optional<api::incident_verdict>& verdict) {
+    const bool lost = !verdict || verdict->loss == failover_loss::known;
     std::vector<std::string> lines{fmt::format(
-        "Incident {}: {} lost on node \"{}\", after {} on timeline {}", printable(report.id),
+        "Incident {}: {} {} on node \"{}\", after {} on timeline {}", printable(report.id),
         report.transactions == 0 ? "an unknown number of transactions"
                                  : counted(report.transactions, "transaction"),
-        printable(report.node), to_string(report.fork), report.timeline)};
+        lost ? "lost" : "discarded", printable(report.node), to_string(report.fork),
+        report.timeline)};
     if (!report.first_commit.empty())
         lines.push_back(fmt::format("Committed from {} to {} UTC", short_time(report.first_commit),
                                     short_time(report.last_commit)));
+    if (!lost)
+        lines.emplace_back(
+            verdict->loss == failover_loss::none
+                ? "No client was told that they had committed."
+                : "It is not known whether a client was told that they had committed.");
+    if (verdict && verdict->acknowledged) lines.emplace_back("An operator has acknowledged this.");
     if (report.status == api::report_status::failed)
         lines.push_back(fmt::format("The extraction failed: {}", printable(report.failure.bytes)));
     if (report.status == api::report_status::interrupted)

@@ -13,7 +13,8 @@ namespace repld::lost_rows {
 // One sentence without a period, for a terminal.
 [[nodiscard]] std::string omission_text(const api::lost_omission& omission);
 // The lines that introduce an incident, for a terminal.
-[[nodiscard]] std::vector<std::string> incident_lines(const api::lost_report& report);
+[[nodiscard]] std::vector<std::string> incident_lines(
+    const api::lost_report& report, const std::optional<api::incident_verdict>& verdict = {});
 // `amount` as the C locale prints it, in the database's own format.
 [[nodiscard]] std::string local_money(const std::string& amount, const api::money_format& format);
 

@@ -73,7 +73,6 @@ def lost_rows(r):
         r.keep(f"state/lost/{name}", *glob.glob(os.path.join(primary.dir, "state", "lost", pattern)))
     wait_for(lambda: '"origin"' in _read(primary.dir, "state", "register.json"), 30, "the origin of its WAL is recorded")
     r.keep_register(primary, "rewound")
-    r.keep_state(primary, "last-loss.json")
 
 
 def clone(r):

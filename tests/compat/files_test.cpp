@@ -28,7 +28,6 @@
 #include "postgres/server/control/limits.hpp"
 #include "protocol/state_codec.hpp"
 #include "released.hpp"
-#include "server/last_loss.hpp"
 #include "storage/register_file.hpp"
 #include "unit/daemon/fake_services.hpp"
 #include "unit/process/temporary_directory.hpp"
@@ -327,15 +326,4 @@ TEST_CASE("compat: a standby still knows the backlog of the primary's archiver")
     CHECK(ledger.behind);
     CHECK(ledger.waiting.begin < ledger.waiting.end);
     CHECK_THAT(testing::lost(daemon.recorded, api::encode(store.now())), Catch::Equals(""));
-}
-
-TEST_CASE("compat: the last loss is still reported") {
-    const std::string name = GENERATE(from_range(testing::released_files("state/last-loss.json")));
-    INFO(name);
-    upgraded_node daemon(name, "last-loss.json");
-    last_loss loss(daemon.host, daemon.log);
-    daemon.run(loss.load());
-    REQUIRE(loss.get());
-    CHECK(loss.get()->transactions > 0);
-    CHECK_THAT(testing::lost(daemon.recorded, api::encode(*loss.get())), Catch::Equals(""));
 }

@@ -22,12 +22,14 @@ constexpr duration lost_request_limit = std::chrono::seconds(65);
 struct lost_options {
     bool sql = false;
     bool partial = false;
+    bool acknowledge = false;
     std::string incident;
 };
 
 struct lost_incident {
     api::report_location location;
     api::lost_report report;
+    std::optional<api::incident_verdict> verdict{};
 };
 
 class report_client {
@@ -147,9 +149,13 @@ json row_json(const api::lost_table& table, const api::lost_row& row) {
 }
 
 // Row by row: a JSON document of all rows would take many times their size in memory.
-void print_incident_json(const session& s, const api::lost_report& summary,
+void print_incident_json(const session& s, const lost_incident& incident,
                          const std::vector<api::lost_row>& rows) {
+    const api::lost_report& summary = incident.report;
     json head = api::encode(summary);
+    if (const auto& verdict = incident.verdict)
+        head.update(
+            {{"loss", api::encode(verdict->loss)}, {"acknowledged", verdict->acknowledged}});
     for (const char* internal : {"format", "attempts", "rows_bytes", "groups", "incomplete_tables",
                                  "deleted_parents", "first_unshared_xid"})
         head.erase(internal);
@@ -190,8 +196,10 @@ void print_incident_csv(const session& s, const api::lost_report& summary,
         print_line({}, {"omitted", "", "", "", "", incident_lines(summary).back()});
 }
 
-void print_incident_summary(const session& s, const api::lost_report& summary) {
-    for (const std::string& line : incident_lines(summary)) s.out.print(line + "\n");
+void print_incident_summary(const session& s, const lost_incident& incident) {
+    const api::lost_report& summary = incident.report;
+    for (const std::string& line : incident_lines(summary, incident.verdict))
+        s.out.print(line + "\n");
     table counts({"Database", "Table", "Inserted", "Updated", "Deleted"});
     for (const api::lost_table& each : summary.tables)
         counts.add({printable(each.name.database.bytes),
@@ -205,17 +213,22 @@ void print_incident_summary(const session& s, const api::lost_report& summary) {
     s.out.print("\n");
 }
 
-void print_summaries(const session& s, const std::vector<lost_incident>& incidents, bool complete) {
-    for (const lost_incident& each : incidents) print_incident_summary(s, each.report);
+void print_summaries(const session& s, const std::vector<lost_incident>& incidents,
+                     const api::lost_list_response& list) {
+    const bool complete = list.warnings.empty();
+    for (const lost_incident& each : incidents) print_incident_summary(s, each);
     if (!incidents.empty())
         s.out.print(
             "For the rows add --format json or csv; for a script that restores them, --sql.\n");
-    else if (complete)
+    else if (complete && list.open.empty())
         s.out.print("No lost transactions are on record.\n");
     if (!complete)
         s.out.print(incidents.empty()
                         ? "No lost transactions were found, but the list may be incomplete.\n"
                         : "The list may be incomplete.\n");
+    if (list.open.empty()) return;
+    s.out.print("Open until you run \"replctl cluster lost --acknowledge\":\n");
+    for (const std::string& loss : list.open) s.out.print(fmt::format("  {}\n", printable(loss)));
 }
 
 result<void> print_rows(const session& s, const report_client& client, const lost_options& options,
@@ -238,7 +251,7 @@ result<void> print_rows(const session& s, const report_client& client, const los
             write_script(
                 incidents[i].report, rows[i],
                 [&](const auto& wanted) { return client.call(wanted); },
-                {options.partial, list.system_identifier, list.role},
+                {options.partial, list.system_identifier, list.role, incidents[i].verdict},
                 [&](const std::string& text) { s.out.print(text); }, totals);
         s.out.print(script_footer(totals));
         if (totals.not_whole > 0)
@@ -251,7 +264,7 @@ result<void> print_rows(const session& s, const report_client& client, const los
         s.out.print(fmt::format(R"({{"warnings":{},"incidents":[)", terminal_safe_json(warnings)));
         for (std::size_t i = 0; i < incidents.size(); ++i) {
             s.out.print(i == 0 ? "\n" : ",\n");
-            print_incident_json(s, incidents[i].report, rows[i]);
+            print_incident_json(s, incidents[i], rows[i]);
         }
         s.out.print("]}\n");
     } else {
@@ -280,6 +293,9 @@ result<exit_code> show_lost(const session& s, const lost_options& options) {
                                                  location.id, location.node,
                                                  summary.error().message));
     }
+    for (lost_incident& each : incidents)
+        for (const api::incident_verdict& verdict : list->verdicts)
+            if (verdict.incident == each.location.id) each.verdict = verdict;
     for (const std::string& warning : list->warnings) s.out.warning(warning);
     if (incidents.empty() && !options.incident.empty())
         return error{errc::refused, fmt::format("incident \"{}\" was not found", options.incident),
@@ -298,9 +314,25 @@ result<exit_code> show_lost(const session& s, const lost_options& options) {
         const auto printed = print_rows(s, client, options, incidents, *list);
         if (!printed) return printed.error();
     } else {
-        print_summaries(s, incidents, complete);
+        print_summaries(s, incidents, *list);
     }
     return complete ? exit_code::done : exit_code::problems;
+}
+
+exit_code acknowledge_loss(session& s, const lost_options& options) {
+    const api::acknowledge_loss_request wanted{options.incident};
+    const auto asked = ask(s, wanted, effect::changes, {changing_limit});
+    if (!asked.answer) return asked.code;
+    if (s.out.format == output_format::as_json) {
+        s.out.print(terminal_safe_json(asked.result) + "\n");
+        return asked.code;
+    }
+    for (const std::string& loss : asked.answer->acknowledged)
+        s.out.print(fmt::format("Acknowledged: {}.\n", printable(loss)));
+    s.out.print(asked.answer->acknowledged.empty()
+                    ? "There is no loss to acknowledge.\n"
+                    : "Saved rows now expire once they are older than lost_rows_retention.\n");
+    return asked.code;
 }
 
 }  // namespace
@@ -314,8 +346,12 @@ void add_cluster_lost(CLI::App* group, command& chosen) {
     app->add_flag("--partial", options->partial,
                   "also restore parts of transactions that cannot be restored whole")
         ->needs(sql);
+    app->add_flag("--acknowledge", options->acknowledge,
+                  "end the warning about lost commits, and let their saved rows expire")
+        ->excludes(sql);
     app->add_option("--incident", options->incident, "only this incident")->type_name("ID");
     on_parsed(app, chosen, options, [](session& s, const lost_options& typed) {
+        if (typed.acknowledge) return acknowledge_loss(s, typed);
         const auto shown = show_lost(s, typed);
         return shown ? *shown : fail(s, shown.error());
     });

@@ -135,7 +135,10 @@ public:
         if (state == nullptr || control->system_identifier != state->data_identifier()) co_return;
         control_ = *control;
         result<void> done = co_await find_lost_commits(strayed);
-        if (done && lost_->commits.empty() && report_.omissions.empty()) co_return;
+        if (done && lost_->commits.empty() && report_.omissions.empty()) {
+            if (report_.fork.valid()) tail_ = api::tail_facts{.counted = true};
+            co_return;
+        }
         if (strayed) unanswered_.reset();  // no answer would locate its fork
         if (unanswered_) co_return;
         if (!done && !strayed) {
@@ -146,15 +149,34 @@ public:
         const bool reported = co_await is_reported();
         if (reported) co_return;
         if (done) done = co_await find_lost_changes();
-        if (done && needs_server()) {
+        const bool scanned = done.has_value();
+        const bool reads_rows = done && settings_.lost_rows && needs_server();
+        if (reads_rows)
             done = co_await extract_rows();
-        } else {
+        else
             declare_remaining(done);
-            if (done && report_.transactions == 0 && report_.omissions.empty()) co_return;
-        }
+        describe_tail(scanned);
+        if (!settings_.lost_rows ||
+            (!reads_rows && done && report_.transactions == 0 && report_.omissions.empty()))
+            co_return;
+        tail_->incident = report_.id;
         co_await finish(done);
     }
 
+    // Nothing: this attempt has not read the WAL beyond the fork, or has found nothing new.
+    [[nodiscard]] const std::optional<api::tail_facts>& tail() const { return tail_; }
+    [[nodiscard]] wal_position fork() const { return {report_.timeline, report_.fork}; }
+    // The transactions that certainly are not repld's own.
+    [[nodiscard]] std::vector<transaction_id> user_transactions() const {
+        std::set<transaction_id> found;
+        for (const auto& [file, relation] : changes_.relations) {
+            const api::relation_kind kind = identities_.at(file).kind;
+            if (kind == api::relation_kind::ignored || kind == api::relation_kind::unknown)
+                continue;
+            for (const commit_index each : relation.commits) found.insert(lost_->commits[each].xid);
+        }
+        return {found.begin(), found.end()};
+    }
     // Of its report; empty: it has found no need for one.
     [[nodiscard]] const std::string& id() const { return report_.id; }
     // Why the primary did not tell a fork that only it knows. There is no report then.
@@ -163,6 +185,13 @@ public:
 private:
     [[nodiscard]] std::string id_for(lsn fork) const {
         return fmt::format("{}-{:X}", report_.timeline, fork.value);
+    }
+
+    void describe_tail(bool scanned) {
+        const bool is_certain = !user_transactions().empty() ||
+                                (report_.transactions == 0 && report_.omissions.empty());
+        tail_ = api::tail_facts{.transactions = report_.transactions,
+                                .counted = scanned && is_certain && is_whole_};
     }
 
     // An attempt that cannot locate the fork adds nothing to the report of one that could. A server
@@ -178,7 +207,7 @@ private:
 
     task<void> report_unreadable_control(error why) {
         const cluster_state* const state = services_.cluster.state();
-        if (state == nullptr) co_return;
+        if (state == nullptr || !settings_.lost_rows) co_return;
         const std::uint64_t identifier = state->data_identifier();
         report_.node = services_.host.config.node.name;
         report_.timeline = rejoin_.own.timeline;
@@ -284,7 +313,8 @@ private:
         if (!found) co_return found.error();
         *lost_ = std::move(*found);
         report_.wal_end = lost_->end;
-        if (lost_->end < branch_.own_end)
+        is_whole_ = lost_->end >= branch_.own_end;
+        if (!is_whole_)
             add_omission(report_, api::omission_kind::unreadable, 1, {},
                          fmt::format("the WAL from {} to at least {} is missing or damaged",
                                      to_string(lost_->end), to_string(branch_.own_end)));
@@ -516,6 +546,8 @@ private:
     incomplete_commits incomplete_;
     api::lost_report report_;
     std::optional<error> unanswered_;
+    bool is_whole_ = false;  // no WAL is missing beyond the fork
+    std::optional<api::tail_facts> tail_;
 };
 
 }  // namespace
@@ -525,15 +557,45 @@ std::string metadata_database(const host_service& host) {
     return own ? own->get("dbname").value_or("repld") : "repld";
 }
 
+void extractor::add_jobs(scheduler& jobs) {
+    commits_.add_jobs(jobs);
+    empty_tail_.add_jobs(jobs);
+}
+
+task<void> extractor::record(wal_position fork, api::tail_facts tail,
+                             std::vector<std::uint32_t> xids) {
+    if (!xids.empty()) {
+        const commit_mark mark = co_await commits_.mark_of(fork.timeline);
+        const auto returned =
+            co_await worker_.run(async::job(find_early_return, mark, xids), postgres::file_limit);
+        tail.returned = returned.value_or(api::early_return::unknown);
+        tail.held = mark.held;
+    }
+    co_await record_tail(services_, fork, std::move(tail));
+}
+
 task<result<std::string>> extractor::run(rejoin_server rejoin, bool strayed) {
     const cluster_state* const state = services_.cluster.state();
+    const std::string unsaved =
+        rejoin.fork.valid() || strayed ? "rows that only this node has are not saved" : "";
     // "cluster restore" discards later changes on purpose.
-    if (state == nullptr || !state->settings.lost_rows || left_by_restore(*state, rejoin.own))
-        co_return std::string(
-            rejoin.fork.valid() || strayed ? "rows that only this node has are not saved" : "");
+    if (state == nullptr || left_by_restore(*state, rejoin.own)) co_return unsaved;
+    const bool saves = state->settings.lost_rows;
     extraction attempt(services_, server_, worker_, rejoin, state->settings);
     co_await attempt.run(strayed);
+    if (attempt.tail()) {
+        api::tail_facts tail = *attempt.tail();
+        tail.synchronous = !strayed;
+        std::vector<std::uint32_t> xids = attempt.user_transactions();
+        co_await record(attempt.fork(), std::move(tail), std::move(xids));
+    } else if (const auto failover = unsettled_failover(services_);
+               failover && !attempt.unanswered() && attempt.id().empty()) {
+        const wal_position unknown_fork{failover->timeline, lsn{}};
+        const api::tail_facts unexamined;
+        co_await record_tail(services_, unknown_fork, unexamined);
+    }
     co_await clean_up();
+    if (!saves) co_return unsaved;
     if (const auto& why = attempt.unanswered())
         co_return error{why->code,
                         fmt::format("could not ask the primary where this server diverged, so its "

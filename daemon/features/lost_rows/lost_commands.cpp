@@ -5,7 +5,10 @@
 #include "features/lost_rows/extraction.hpp"
 #include "features/lost_rows/report_store.hpp"
 #include "features/lost_rows/table_reader.hpp"
+#include "features/lost_rows/tails.hpp"
+#include "node/damage_record.hpp"
 #include "node/gather.hpp"
+#include "policy/losses.hpp"
 #include "postgres/server/server_files.hpp"
 
 namespace repld::lost {
@@ -24,9 +27,26 @@ std::optional<error> check_access(const node_services& s, const request_context&
 }
 
 task<result<std::vector<std::string>>> own_reports(const node_services& s) {
-    return s.host.disk.run(async::job(expire_reports, report_directory(s.host.config.paths.state),
-                                      s.cluster.state()->settings.lost_rows_retention),
-                           postgres::file_limit);
+    const auto directory = report_directory(s.host.config.paths.state);
+    std::set<std::string> kept;
+    const auto all = co_await s.host.disk.run(
+        async::job(expire_reports, directory, duration::max(), kept), postgres::file_limit);
+    if (!all || all->empty() || !s.events.damage.is_loaded()) co_return all;
+    co_await record_old_reports(s, *all);
+    // A rejoin may not have recorded its report yet.
+    if (s.cluster.state() == nullptr || s.server->busy()) co_return all;
+    for (const std::string& id : *all)
+        if (must_keep_rows(s.events.damage.entries(), id)) kept.insert(id);
+    const duration retention = s.cluster.state()->settings.lost_rows_retention;
+    co_return co_await s.host.disk.run(async::job(expire_reports, directory, retention, kept),
+                                       postgres::file_limit);
+}
+
+void add_verdicts(const damage_list& record, api::lost_list_response& list) {
+    for (const api::report_location& report : list.reports)
+        if (auto verdict = verdict_on(record, report.id)) list.verdicts.push_back(*verdict);
+    for (const api::damage_entry& each : open_losses(record))
+        list.open.push_back(describe_loss(record, each));
 }
 
 task<api::lost_list_response> list_of_peer(node_services s, node_id peer) {
@@ -72,6 +92,7 @@ task<result<api::lost_list_response>> list_reports(node_services s, api::lost_li
         list.reports.insert(list.reports.end(), other.reports.begin(), other.reports.end());
         list.warnings.insert(list.warnings.end(), other.warnings.begin(), other.warnings.end());
     }
+    add_verdicts(s.events.damage.entries(), list);
     co_return list;
 }
 

@@ -74,7 +74,8 @@ result<std::uint64_t> room_for_rows(const fs::path& directory) {
     return std::uint64_t{space.available / 4};
 }
 
-result<std::vector<std::string>> expire_reports(const fs::path& directory, duration retention) {
+result<std::vector<std::string>> expire_reports(const fs::path& directory, duration retention,
+                                                const std::set<std::string>& kept) {
     std::vector<std::string> ids;
     std::error_code failed;
     fs::directory_iterator it(directory, failed);
@@ -86,7 +87,8 @@ result<std::vector<std::string>> expire_reports(const fs::path& directory, durat
         std::error_code gone;
         const auto written = fs::last_write_time(fs::exists(summary, gone) ? summary : path, gone);
         if (gone) continue;
-        if (fs::file_time_type::clock::now() - written <= retention) {
+        if (fs::file_time_type::clock::now() - written <= retention ||
+            kept.contains(path.stem().string())) {
             if (path == summary) ids.push_back(path.stem().string());
         } else {
             fs::remove(rows_path(directory, path.stem().string()), gone);

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <filesystem>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -26,9 +27,11 @@ namespace repld::lost {
 // How many bytes of rows fit, leaving most of the free space to the cluster state.
 [[nodiscard]] result<std::uint64_t> room_for_rows(const std::filesystem::path& directory);
 
-// Removes the reports that are older than `retention`, and returns the IDs of the others.
+// Removes the reports that are older than `retention` and not `kept`, and returns the IDs of the
+// others.
 [[nodiscard]] result<std::vector<std::string>> expire_reports(
-    const std::filesystem::path& directory, duration retention);
+    const std::filesystem::path& directory, duration retention,
+    const std::set<std::string>& kept = {});
 // Errors: also refused (there is no such report).
 [[nodiscard]] result<api::lost_file_response> read_report_file(
     const std::filesystem::path& directory, const api::lost_file_request& wanted);

@@ -8,9 +8,11 @@
 #include "core/units.hpp"
 #include "node/commands/table.hpp"
 #include "node/commit_waits.hpp"
+#include "node/damage_record.hpp"
 #include "node/gather.hpp"
 #include "node/reporting.hpp"
 #include "platform/parse_number.hpp"
+#include "policy/losses.hpp"
 #include "report/whatif/whatif.hpp"
 
 namespace repld {
@@ -57,9 +59,14 @@ std::string reason_for_choice(const election_record& won, node_id winner) {
 }
 
 std::string loss_sentence(const api::failover_summary& s) {
-    if (s.loss == failover_loss::none)
-        return "No acknowledged commit was lost, unless its synchronous_commit was below \"on\" or "
-               "its wait for a standby was cancelled.";
+    if (s.loss == failover_loss::none) return "No acknowledged commit was lost.";
+    if (s.loss == failover_loss::known && s.lost_bytes == 0)
+        return fmt::format("Commits that had not reached \"{}\" are lost.", s.promoted);
+    if (s.loss == failover_loss::unknown && s.synchronous)
+        return fmt::format(
+            "No acknowledged commit was lost, unless its client cancelled or skipped the wait for "
+            "a standby{}.",
+            s.resolved ? "" : fmt::format("; that is unknown until \"{}\" returns", s.failed));
     if (s.loss == failover_loss::known)
         return fmt::format(
             "The last {} of WAL that \"{}\" wrote did not reach \"{}\"; any commits "
@@ -208,7 +215,19 @@ task<std::optional<api::failover_summary>> failover_summaries::last() {
 
 std::optional<api::failover_summary> failover_summaries::with_age() const {
     std::optional<api::failover_summary> summary = last_;
-    if (summary) summary->age_seconds = seconds(platform::boot_now() - promoted_at_);
+    if (!summary) return summary;
+    summary->age_seconds = seconds(platform::boot_now() - promoted_at_);
+    const damage_list& record = node_.events.damage.entries();
+    if (const auto* const entry = failover_to(record, summary->timeline, summary->failed_id)) {
+        summary->loss = loss_of(record, *entry);
+        summary->synchronous = entry->failover->synchronous;
+    }
+    if (const cluster_state* const state = node_.cluster.state();
+        state != nullptr && unaccepted_loss(*state)) {
+        summary->synchronous = false;
+        if (summary->loss == failover_loss::none) summary->loss = failover_loss::unknown;
+    }
+    if (summary->loss != failover_loss::unknown) summary->synchronous = false;
     return summary;
 }
 
@@ -227,7 +246,8 @@ void failover_summaries::record_own() {
     }
     const duration patience =
         node_.cluster.state()->settings.degrade_delay + summary_event_patience;
-    if ((!lasts || since >= patience) && !std::exchange(own_->announced, true)) announce(*last_);
+    if ((!lasts || since >= patience) && !std::exchange(own_->announced, true))
+        announce(*with_age());
     if (!lasts) own_.reset();
 }
 
@@ -260,6 +280,11 @@ void failover_summaries::summarize_election() {
     const bool unproven = won->before.sync && !won->last_heard && !won->last_wal;
     const loss_estimate lost =
         ended_early || unproven ? loss_estimate{} : estimate_loss(*won, unsafe_commits);
+    // A commit whose wait was cancelled is in WAL that no standby need have. Where none is left
+    // on the former primary, there can be no such commit.
+    const bool has_all_wal = won->last_wal && won->last_wal->timeline == won->position.timeline &&
+                             *won->last_wal <= won->position;
+    const bool covered = lost.is == failover_loss::none;
     api::failover_summary summary{
         .failed_id = won->last_primary,
         .failed = api::name_or_id(won->before, won->last_primary),
@@ -270,11 +295,23 @@ void failover_summaries::summarize_election() {
         .outage_seconds =
             seconds(promoted_at_ - won->last_heard.value_or(node_.host.process.started)),
         .outage_is_minimum = true,
-        .loss = lost.is,
+        .loss = covered && !has_all_wal ? failover_loss::unknown : lost.is,
+        .synchronous = covered && won->before.sync.has_value(),
         .lost_bytes = lost.bytes};
     if (lost.window) summary.loss_window_seconds = seconds(*lost.window);
     summary.promotion_seconds = summary.outage_seconds;
     last_ = summary;
+    node_.events.damage.raise({.kind = api::damage_kind::failover,
+                               .subject = fmt::format("{}/{}", self, timeline),
+                               .timeline = won->position.timeline,
+                               .failover = api::failover_facts{.failed = summary.failed_id,
+                                                               .name = summary.failed,
+                                                               .successor = timeline,
+                                                               .estimate = summary.loss,
+                                                               .bytes = summary.lost_bytes,
+                                                               .synchronous = summary.synchronous,
+                                                               .bypassed = unsafe_commits}});
+    node_.cluster.changes.notify();
     own_ = own_failover{.timeline = timeline, .began_unseen = !won->last_heard};
 }
 
@@ -288,6 +325,7 @@ void failover_summaries::announce(api::failover_summary summary) {
                           {"timeline", fmt::to_string(summary.timeline)},
                           {"outage_seconds", fmt::format("{:.1f}", summary.outage_seconds)},
                           {"loss", api::encode(summary.loss).get<std::string>()},
+                          {"synchronous", summary.synchronous ? "true" : "false"},
                           {"lost_bytes", fmt::to_string(summary.lost_bytes)}}});
 }
 
@@ -347,9 +385,6 @@ task<void> failover_summaries::update() {
 
 // A later failure of the same node does not reopen the failover.
 void failover_summaries::check_resolved() {
-    const cluster_state* const state = node_.cluster.state();
-    if (last_ && last_->loss == failover_loss::none && state != nullptr && unaccepted_loss(*state))
-        last_->loss = failover_loss::unknown;
     if (!last_ || last_->resolved) return;
     const node_status own = node_.peers.own_status();
     const node_status* failed = live_status(node_, last_->failed_id, own);
@@ -379,7 +414,7 @@ void failover_summaries::describe(api::failover_summary& s) const {
         s.sentences.push_back(rejoin_advice(state, s.failed, failed));
     else
         s.sentences.push_back(fmt::format("\"{}\" has rejoined.", s.failed));
-    if (s.loss != failover_loss::none && !removed)
+    if (s.loss != failover_loss::none && !removed && (s.resolved || !s.synchronous))
         s.sentences.push_back(
             s.resolved
                 ? "Run \"replctl cluster lost\" to see what was discarded."

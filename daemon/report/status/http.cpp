@@ -1,4 +1,6 @@
 #include "report/status/http.hpp"
+#include "node/damage_record.hpp"
+#include "policy/losses.hpp"
 
 #include <spdlog/fmt/fmt.h>
 
@@ -124,31 +126,35 @@ metrics_facts::synchronous_counts count_synchronous(const cluster_state& s,
     return counts;
 }
 
-void add_cluster_metrics(const http_context& c, const cluster_state& s, metrics_facts& m) {
-    const server_observation& seen = c.server->last().core;
-    // The summary has judged the last failover by the synchronous set of that time.
-    const auto lost_no_commit = [&](timeline_id abandoned) {
-        return m.failover && m.failover->loss == failover_loss::none &&
-               std::ranges::any_of(s.timelines, [&](const timeline_entry& t) {
-                   return t.timeline == m.failover->timeline && t.parent == abandoned;
-               });
-    };
-    if (const auto& loss = c.server->gave_up())
-        m.gave_up_unacknowledged = lost_no_commit(loss->timeline);
-    if (!c.cluster.leads()) return;
-    m.synchronous = count_synchronous(s, seen, c.peers.own_status());
-    for (const member& other : s.members) {
-        const node_status* last = c.board.find(other.id);
-        // Only the summary knows of commits that bypassed the synchronous standbys and, after a
-        // restart of this daemon, of a member that is still away.
-        if (const auto& known = m.failover; known && known->failed_id == other.id &&
-                                            !known->resolved && known->loss != failover_loss::none)
-            m.left_behind[other.name] = known->lost_bytes;
-        if (other.id == c.cluster.id() || last == nullptr || lost_no_commit(last->timeline))
+void add_damage_metrics(const http_context& c, const cluster_state& s, metrics_facts& m) {
+    const damage_list& record = c.events.damage.entries();
+    for (const api::damage_entry& each : record) {
+        if (!each.tail || each.tail->node != c.cluster.id() || each.tail->transactions == 0 ||
+            (m.gave_up && m.gave_up->second > each.tail->time))
             continue;
-        if (const auto bytes = wal_left_behind(s, {last->timeline, last->receive}); bytes > 0)
-            m.left_behind[other.name] = bytes;
+        m.gave_up = {each.tail->transactions, each.tail->time};
+        m.gave_up_unacknowledged = loss_of(record, each) == failover_loss::none;
     }
+    for (const api::damage_entry& each : open_losses(record)) {
+        if (each.tail) {
+            m.lost_transactions[each.tail->name] += each.tail->transactions;
+            continue;
+        }
+        if (!c.cluster.leads()) continue;
+        m.left_behind[each.failover->name] = each.failover->bytes;
+        for (const member& other : s.members) {
+            const node_status* const last = c.board.find(other.id);
+            if (other.id == c.cluster.id() || last == nullptr) continue;
+            if (const auto bytes = wal_left_behind(s, {last->timeline, last->receive}); bytes > 0)
+                m.left_behind[other.name] = bytes;
+        }
+    }
+}
+
+void add_cluster_metrics(const http_context& c, const cluster_state& s, metrics_facts& m) {
+    add_damage_metrics(c, s, m);
+    if (c.cluster.leads())
+        m.synchronous = count_synchronous(s, c.server->last().core, c.peers.own_status());
 }
 
 metrics_facts::certificate_times times_of(const net::certificate& ends) {
@@ -190,7 +196,6 @@ metrics_facts own_metrics(const http_context& c, const health_facts& own,
     m.pending_restart = found.pending_restart.is_object();
     m.unarchived = found.unarchived;
     m.archive_fails = found.archive_fails;
-    if (const auto& loss = c.server->gave_up()) m.gave_up = {loss->transactions, loss->time};
     if (c.cluster.state() != nullptr) add_cluster_metrics(c, *c.cluster.state(), m);
     return m;
 }

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/restored.hpp"
 #include "core/sync_set.hpp"
 #include "core/utf8.hpp"
 #include "node/reporting.hpp"
@@ -93,10 +94,12 @@ void add_register(exposition& to, const metrics_facts& f) {
     if (f.failover) {
         to.family("repld_failover_timestamp_seconds", "gauge",
                   "Time of the last failover; the label loss says whether commits were lost.");
-        to.sample(f.failover_time, {{"failed", f.failover->failed},
-                                    {"promoted", f.failover->promoted},
-                                    {"timeline", fmt::to_string(f.failover->timeline)},
-                                    {"loss", api::encode(f.failover->loss).get<std::string>()}});
+        std::vector<label> labels{{"failed", f.failover->failed},
+                                  {"promoted", f.failover->promoted},
+                                  {"timeline", fmt::to_string(f.failover->timeline)},
+                                  {"loss", api::encode(f.failover->loss).get<std::string>()}};
+        if (f.failover->synchronous) labels.emplace_back("synchronous", "true");
+        to.sample(f.failover_time, labels);
     }
     to.gauge("repld_troubles", "Problems on this host that need an operator; see cluster show.",
              f.troubles);
@@ -284,7 +287,7 @@ void add_members(exposition& to, const std::vector<api::member_report>& nodes) {
 
 std::uint64_t wal_left_behind(const cluster_state& state, const wal_position& last) {
     const bool acknowledged = required_standbys(state) == 0;
-    if (!acknowledged || state.timelines.empty() || state.timelines.back().restored) return 0;
+    if (!acknowledged || state.timelines.empty() || left_by_restore(state, last)) return 0;
     const lineage where = locate(state, last);
     if (where.is != lineage::relation::diverged || last.end <= where.counts.end) return 0;
     return last.end.value - where.counts.end.value;
@@ -308,6 +311,12 @@ std::string metrics_text(const metrics_facts& facts) {
         text.family("repld_member_lost_bytes", "gauge",
                     "WAL that only this member has, because it diverged in a failover.");
         for (const auto& [name, bytes] : facts.left_behind) text.sample(bytes, {{"member", name}});
+    }
+    if (!facts.lost_transactions.empty()) {
+        text.family("repld_lost_transactions", "gauge",
+                    "Lost transactions that this member had, until the loss is acknowledged.");
+        for (const auto& [name, count] : facts.lost_transactions)
+            text.sample(count, {{"member", name}});
     }
     return text.take();
 }

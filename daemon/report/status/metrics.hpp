@@ -66,6 +66,8 @@ struct metrics_facts {
     // For the leader: WAL that only this member has, because the cluster went on without it, in
     // bytes, by the member's name.
     std::map<std::string, std::uint64_t> left_behind;
+    // By the name of the member that had them, until an operator acknowledges the loss.
+    std::map<std::string, std::uint64_t> lost_transactions;
     std::optional<api::failover_summary> failover;  // the last one
     double failover_time = 0;                       // in seconds since 1970
     std::vector<api::whatif_row> whatif;

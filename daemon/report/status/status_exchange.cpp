@@ -10,6 +10,7 @@
 #include "api/status.hpp"
 #include "core/sync_set.hpp"
 #include "core/units.hpp"
+#include "node/damage_record.hpp"
 #include "node/gather.hpp"
 #include "node/reporting.hpp"
 #include "policy/advice.hpp"
@@ -103,6 +104,7 @@ node_status status_exchange::own() const {
     s.leads = cluster_.leads();
     if (sources_.archive) s.archived_history = sources_.archive->archived_history();
     if (sources_.archive != nullptr) s.archive = sources_.archive->status();
+    s.damage = events_.damage.digest();
     if (server_) s.guard = sources_.has_guard ? host_.guard_problem() : node_status::guard_off;
     for (diagnostic& each : events_.health.problems())
         (each.severity == severity_level::notice ? s.notices : s.troubles)

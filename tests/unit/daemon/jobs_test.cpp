@@ -58,7 +58,8 @@ job_table jobs_of(const std::string& yaml) {
 
 const job_table jobs_of_every_node{{"HTTP listener", "njustde"}, {"host files", "njustde"},
                                    {"listeners", "njustde"},     {"status change", "njustde"},
-                                   {"status round", "njustde"},  {"upstream login", "njustde"}};
+                                   {"status round", "njustde"},  {"upstream login", "njustde"},
+                                   {"damage record", "njustde"}, {"damage exchange", "njustd-"}};
 
 }  // namespace
 
@@ -96,7 +97,9 @@ TEST_CASE("jobs: the situations in which those of a data node run") {
         {"local login", "njustde"},
         {"restore_command failures", "njustde"},
         {"archive history and leftovers", "njustde"},
+        {"commit mark", "njustde"},
         {"disks", "njustde"},
+        {"empty tail", "njustde"},
         {"failover summary", "njustde"},
         {"link refusals", "njustde"},
         {"lost rows expiry", "njustde"},
@@ -110,7 +113,6 @@ TEST_CASE("jobs: the situations in which those of a data node run") {
         {"upstream probe", "njustde"},
         // They finish the work of the previous daemon.
         {"clone cleanup", "njustde"},
-        {"last loss", "njustde"},
         {"lost rows cleanup", "njustde"},
         {"paused primary restart", "njustde"},
         {"pooler release", "njustde"},
