@@ -18,6 +18,7 @@
 #include "postgres/format/controldata.hpp"
 #include "postgres/format/member_mark.hpp"
 #include "postgres/format/settings_file.hpp"
+#include "postgres/format/unlogged_files.hpp"
 #include "postgres/gate/gate_setting.hpp"
 #include "postgres/gate/gate_state.hpp"
 #include "postgres/server/control/start_facts.hpp"
@@ -60,6 +61,14 @@ bool bears_our_mark(const fs::path& data_directory) {
     return is_there(look_at(data_directory / "repld.standby.signal.spare"));
 }
 
+constexpr const char* signal_exists = "standby.signal already exists";
+
+error keeps_unlogged(const std::string& why, std::string hint) {
+    return {errc::needs_person,
+            "PostgreSQL must not be started now, because that would empty its unlogged tables",
+            fmt::format("It could only start as a standby: {}.", why), std::move(hint)};
+}
+
 // One call of check_start().
 class start_check {
 public:
@@ -72,8 +81,8 @@ public:
         if (!mine) return std::move(mine).error();
         if (!*mine) return there_is_a_server_ ? left_alone(found_.reason) : found_;
         if (auto refusal = why_not_start()) return std::move(*refusal);
-        if (is_there(look_at(found_.data_directory / "standby.signal")))
-            return as_standby("standby.signal already exists");
+        has_signal_ = is_there(look_at(found_.data_directory / "standby.signal"));
+        if (has_signal_ && !may_keep_unlogged()) return as_standby(signal_exists);
         if (!config_) return as_standby(why_unsure_);
         const auto identifier = postgres::stored_system_identifier(found_.data_directory);
         if (!identifier) return as_standby(words_of(identifier.error()));
@@ -90,6 +99,20 @@ private:
         if (!is_there(look_at(facts.rewind_marker))) facts.rewind_marker.clear();
         if (!is_there(look_at(facts.repair_marker))) facts.repair_marker.clear();
         return postgres::why_not_start(facts);
+    }
+
+    // R58: as far as the files tell. The daemon decides, if it answers.
+    [[nodiscard]] bool may_keep_unlogged() const {
+        if (!config_ || postgres::accepts_unlogged_loss(config_->postgres->accept_differences) ||
+            !postgres::was_shut_down_as_primary(found_.data_directory))
+            return false;
+        const auto stored = storage::peek_register(config_->paths.state);
+        if (!stored || !*stored) return false;
+        const auto durable = protocol::decode_durable(**stored);
+        if (!durable || durable->state() == nullptr || durable->state()->leader != durable->id)
+            return false;
+        const auto found = postgres::find_unlogged_pages(found_.data_directory);
+        return found && !found->empty();
     }
 
     start_finding not_ours(std::string why) {
@@ -256,6 +279,7 @@ private:
         request asked{"node start-check", effect::reads};
         asked.args = {{"data_directory", configured_.string()},
                       {"system_identifier", std::to_string(identifier)}};
+        if (has_signal_) asked.args["has_standby_signal"] = true;
         s_.out.explain(fmt::format("connecting to the daemon at {}", host.control_socket));
         const auto answer = ask_local(host, asked, {question_.timeout}, {});
         if (!answer) return without_answer(words_of(answer.error()));
@@ -265,6 +289,11 @@ private:
         const std::string reason = text_of(answer->result, "reason");
         if (!member || !as_it_is) return without_answer("the daemon sent an invalid response");
         if (!*member) return left_alone(reason);
+        if (bool_of(answer->result, "stays_down").value_or(false))
+            return keeps_unlogged(reason,
+                                  "repld starts it as soon as this node is the primary again, or "
+                                  "another node is. See \"replctl cluster explain\".");
+        if (has_signal_) return as_standby(signal_exists);
         if (!*as_it_is) return as_standby(reason);
         found_.what = verdict::as_it_is;
         found_.reason = reason;
@@ -282,6 +311,11 @@ private:
         if (!durable->in_cluster()) return left_alone("this node is not in a cluster yet");
         if (durable->has_left())
             return left_alone(fmt::format("this node has left cluster \"{}\"", durable->cluster));
+        if (may_keep_unlogged())
+            return keeps_unlogged(why,
+                                  "Start repld, which then starts PostgreSQL. To give up those "
+                                  "rows, add \"unlogged\" to postgres.accept_differences in "
+                                  "repld.yaml.");
         return as_standby(why);
     }
 
@@ -293,6 +327,7 @@ private:
     fs::path configured_;                        // the one that it names; empty: none
     std::string why_unsure_;
     bool there_is_a_server_ = false;
+    bool has_signal_ = false;
     std::string unmanaged_;  // why no server of this host can be ours
 };
 

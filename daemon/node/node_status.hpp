@@ -113,7 +113,8 @@ struct node_status {
     std::size_t confirming_spare = 0;
     // In synchronous mode: for whom synchronous_commit is below "on". Empty: for nobody.
     std::string weak_commits;
-    bool continues_alone = false;  // in a pause, where the cluster state does not show it
+    bool continues_alone = false;         // in a pause, where the cluster state does not show it
+    std::set<std::string> unlogged_rows;  // R58: the databases whose rows a restart must keep
     bool operator==(const node_status&) const = default;
 
     // The values of `state`, `guard` and `poolers` that other nodes act on.
@@ -186,7 +187,7 @@ struct node_status {
         field.if_set("commit_obstacles", commits);
         field.if_set("takeover_obstacles", takeover);
         API_FIELDS_IF_SET(notices, replay_delay_seconds, replay_held, server_started_at, repair,
-                          rolling_restart, planned, continues_alone, needs_repair);
+                          rolling_restart, planned, continues_alone, needs_repair, unlogged_rows);
     }
 };
 

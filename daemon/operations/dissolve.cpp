@@ -14,6 +14,7 @@
 #include "features/peers/peers.hpp"
 #include "features/security/proofs.hpp"
 #include "features/slots/slots.hpp"
+#include "features/subscriptions/subscription_keeper.hpp"
 #include "node/join_state.hpp"
 #include "node/limits.hpp"
 #include "node/operation_lock.hpp"
@@ -140,6 +141,8 @@ task<result<line_list>> leave_for_good(const dissolve_context& ctx) {
         if (const auto ended = co_await end_membership(ctx); !ended) co_return ended.error();
     line_list left;
     if (ctx.server == nullptr) co_return left;
+    if (ctx.server->last().core.state == server_state::primary)
+        left = co_await restore_subscriptions(ctx);
     if (stranded)
         left.emplace_back(
             "a standby that is not streaming; if no server is the primary, run "
@@ -235,6 +238,7 @@ line_list dissolve_steps(const node_services& ctx) {
             "keep the standbys streaming, with the password in \"{}\" in their data directory",
             postgres::standby_passfile),
         "drop the copies of replication slots, and repld's database with its event history",
+        "set synchronous_commit back to off for the subscriptions where repld has raised it",
         "WARNING: the standbys' slots are no longer limited by slot_retention; a standby that "
         "stays down fills the primary's disk unless max_slot_wal_keep_size is set"};
     if (const cluster_state& state = *ctx.cluster.state();

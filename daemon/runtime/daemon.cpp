@@ -23,6 +23,10 @@ node_hooks node_daemon::hooks() {
         seen.fit = node_.own_fitness.verdict();
         seen.holds_pause = node_.other_server.holds_pause();
         seen.keeps_role = node_.maintenance && node_.maintenance->stops.keeps_role();
+        // The files of a server that is down have been read.
+        if (node_.maintenance && seen.state != server_state::stopped &&
+            seen.state != server_state::orphaned)
+            seen.keeps_unlogged = !node_.maintenance->unlogged.databases().empty();
     };
     h.slots_to_load = [this] { return node_.slots.follower().slots_to_load(); };
     h.prepare_promotion = [this](auto& server) {

@@ -74,7 +74,8 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
                           [this](node_status& s) {
                               own_fitness.describe(s);
                               s.cannot_follow = trials.refusing();
-                              s.weak_commits = inquiry.weak_commits();
+                              s.weak_commits = subscriptions.weak_commits();
+                              if (maintenance) s.unlogged_rows = maintenance->unlogged.databases();
                           },
                           [this] { return inquiry.read_only_at(); }, operations}),
       status(services, board, joining,
@@ -205,6 +206,7 @@ void node_parts::add_jobs() {
     jobs.add_once("pooler release", [this] { return poolers.release_at_start(); });
     maintenance->add_jobs(jobs);
     inquiry.add_jobs(jobs);
+    subscriptions.add_jobs(jobs);
     upgrade.add_jobs(jobs);
     after_upgrade.add_jobs(jobs);
     jobs.add_once("restore recovery", [this] { return resume_restore_at_start(restores); });

@@ -21,6 +21,7 @@
 #include "features/security/secret_changes.hpp"
 #include "features/slots/foreign_slots.hpp"
 #include "features/slots/slots.hpp"
+#include "features/subscriptions/subscription_keeper.hpp"
 #include "host_files.hpp"
 #include "local_node.hpp"
 #include "node/commands/dispatch.hpp"
@@ -94,7 +95,8 @@ public:
     http_host http;
     status_exchange statuses;
     status_reporter status;
-    server_inquiry inquiry{services};
+    subscription_keeper subscriptions{services};
+    server_inquiry inquiry{services, subscriptions};
     listener listening;
     file_watch files;
     login_watch login;

@@ -576,6 +576,7 @@ task<server_task_done> server_host::one(fence_server t) {
     const auto fenced = co_await server_.fence(t.deadline, t.why, postgres::ended_when::exiting);
     server_task_done done = outcome(fenced);
     if (fenced) done.position = co_await left_wal_.find();
+    if (fenced) done.keeps_unlogged = co_await unlogged_.has_rows();
     wake_.cancel();  // looks have waited for this
     co_return done;
 }

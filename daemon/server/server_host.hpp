@@ -28,6 +28,7 @@
 #include "server/server_sessions.hpp"
 #include "server/task_lane.hpp"
 #include "server/timeline_checkpoint.hpp"
+#include "server/unlogged_rows.hpp"
 
 namespace repld {
 
@@ -129,6 +130,7 @@ private:
     archive_gate archive_gate_{server_, context_, last_};
     gap_watch gaps_{server_, context_};
     left_wal left_wal_;
+    unlogged_at_rest unlogged_{server_, context_.cluster, context_.host};
     timeline_checkpoint checkpoint_;
     server_sessions sessions_;
     missing_wal missing_;

@@ -101,6 +101,7 @@ void server_host::postmaster_died() {
 task<void> server_host::report_exit() {
     const std::uint64_t before = tasks_.changes();
     std::string reason = co_await server_.describe_exit(describe_exit_limit);
+    const bool keeps_unlogged = co_await unlogged_.has_rows();
     if (stopped_) co_return;
     if (before != tasks_.changes()) co_return observe_soon();
     postgres::observation seen = last_;
@@ -108,6 +109,7 @@ task<void> server_host::report_exit() {
     seen.core = {};
     seen.core.state = server_state::orphaned;
     seen.core.reason = std::move(reason);
+    seen.core.keeps_unlogged = keeps_unlogged;
     seen.core.start_deferred = !server_.gate().obstacle().empty();
     publish(std::move(seen));
     observe_soon();
@@ -130,6 +132,10 @@ task<postgres::observation> server_host::look() {
             const auto checkpoint = co_await shutdown_position();
             if (checkpoint) seen.core.position = checkpoint;
         }
+        if (seen.core.state == server_state::stopped || seen.core.state == server_state::orphaned)
+            seen.core.keeps_unlogged = co_await unlogged_.has_rows();
+        else
+            unlogged_.forget();
         for (const auto& wait : seen.cancelled_waits) context_.events.record(cancelled(wait));
         seen.core.upstream = context_.whose_server(seen.primary_conninfo);
         co_await gaps_.describe(seen);

@@ -152,6 +152,7 @@ constexpr cause_traits rows[] = {
      {drained, peer_unavailable, running_operation, login_fails, server_task_fails, replay_stalls,
       server_down},
      {own_absence, upstream_absence}},
+    {cause_id::subscription_lag, "subscription lag", warning},
     {cause_id::subscriptions, "subscriptions", critical},
     {cause_id::survive, "survive", critical},
     {cause_id::synchronous, "synchronous", critical, {running_operation}},

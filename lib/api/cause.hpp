@@ -126,6 +126,7 @@ enum class cause_id {
     state_directory,
     stop,
     streaming,
+    subscription_lag,
     subscriptions,
     survive,
     synchronous,

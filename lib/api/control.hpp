@@ -86,12 +86,14 @@ struct start_check_response {
     bool as_it_is = false;  // false: it may only start as a standby
     std::string reason{};
     std::optional<std::chrono::milliseconds> lease_left{};
+    bool stays_down = false;  // R58: it may not start at all
 
     void fields(auto& field) {
         API_FIELDS(reason);
         field.required("member", member);
         field.required("as_it_is", as_it_is);
         field.if_set("lease_left_ms", lease_left);
+        API_FIELDS_IF_SET(stays_down);
     }
 };
 
@@ -103,10 +105,12 @@ struct start_check_request {
 
     std::string data_directory;
     std::string system_identifier;
+    bool has_standby_signal = false;
 
     void fields(auto& field) {
         field.required("data_directory", data_directory);
         field.required("system_identifier", system_identifier);
+        API_FIELDS_IF_SET(has_standby_signal);
     }
 };
 

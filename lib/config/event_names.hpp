@@ -31,6 +31,7 @@ inline constexpr std::string_view event_names =
     "synchronous_change synchronous_change_failed synchronous_degraded "
     "synchronous_names_changed synchronous_names_emptied synchronous_off synchronous_readmit "
     "synchronous_wait_cancelled timeline_skipped took_over upgrade_failed upgrade_undone upgraded "
+    "subscription_raised subscription_restored unlogged_kept "
     "upstream_chosen vote_lent vote_returned voters wal_not_replayed ";
 
 }  // namespace repld::config

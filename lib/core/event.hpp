@@ -63,6 +63,7 @@ struct server_task_done {
     timeline_id timeline = 0;
     std::optional<error> failure{};  // in full, for the feature that has asked for the task
     clone_origin cloned = clone_origin::none;  // rejoin: a copy has replaced the data
+    bool keeps_unlogged = false;               // fence: as in server_observation
 };
 
 // Requests of a person, all answered by a `reply` action with the same number.

@@ -97,6 +97,7 @@ struct leader_report {
     std::string archived{};    // as in last_written
     bool committed = false;    // R9: a majority has accepted the newest value that it has sent
     wal_position confirmed{};  // R54: its synchronous standbys have flushed all records up to here
+    bool keeps_unlogged = false;  // as in server_observation
 };
 
 struct accept {
@@ -156,6 +157,7 @@ struct release {
     std::optional<wal_position> end{};
     std::string why{};       // for people
     bool host_ends = false;  // an orderly shutdown: the host is expected back (R36)
+    bool awaited = false;    // R58: and only its server has the rows of the unlogged tables
 };
 
 // R10: a fence_command, or a person, has made certain that `closed.node` writes no more under that

@@ -254,6 +254,7 @@ void node::hand_on(const server_task& ended, const server_task_done& e) {
                    },
                    [&](const catch_up&) { election_.caught_up(ended, e); },
                    [&](const fence_server&) {
+                       postgres_.note_unlogged(e.keeps_unlogged);
                        if (standing_.leads())
                            reign_.stopped(e);
                        else
@@ -408,7 +409,9 @@ node_report node::report() const {
         r.cannot_vote = voter_.refuse_server().value_or("");
     if (config_.role != node_role::data) return r;
     const server_observation& seen = postgres_.seen();
-    if (seen.state == server_state::standby && !postgres_.strayed()) r.position = seen.position;
+    const bool resumes = r.accepted && postgres_.awaits_lease(others_.newest().value);
+    if ((seen.state == server_state::standby && !postgres_.strayed()) || resumes)
+        r.position = seen.position;
     r.ancestors = seen.ancestors;
     r.leads_without_primary =
         standing_.leads() && reign_.is_unenforced() && rounds_.sent_value().paused->work == 0 &&
@@ -436,6 +439,16 @@ node_report node::report() const {
 }
 
 start_verdict node::may_start(boot_time now) const {
+    start_verdict verdict = may_start_as_primary(now);
+    if (verdict.as_it_is || state() == nullptr || postgres_.doing<start_standby>() != nullptr)
+        return verdict;
+    verdict.stays_down = standing_.leads()
+                             ? postgres_.seen().keeps_unlogged && in_force(rule::unlogged_kept)
+                             : postgres_.awaits_lease(others_.newest().value);
+    return verdict;
+}
+
+start_verdict node::may_start_as_primary(boot_time now) const {
     const auto no = [](std::string why) { return start_verdict{false, std::move(why), {}}; };
     if (!durable().in_cluster()) return no("this node is not in a cluster yet");
     if (identity_.is_copy())

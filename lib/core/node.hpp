@@ -107,6 +107,7 @@ private:
     void hear_leader(const ballot& under);
     void answer_put_off();
     void give_up(const action& what, const std::string& why);
+    [[nodiscard]] start_verdict may_start_as_primary(boot_time now) const;
     [[nodiscard]] std::string state_text(const node_view& v) const;
 
     node_config config_;

@@ -54,8 +54,9 @@ struct node_view {
 // Whether the server of this host may start in its former role, also as a primary (R32).
 struct start_verdict {
     bool as_it_is = false;
-    std::string reason;     // one sentence, either way
-    duration lease_left{};  // where the lease is the reason
+    std::string reason;       // one sentence, either way
+    duration lease_left{};    // where the lease is the reason
+    bool stays_down = false;  // R58: nor may it start as a standby
 };
 
 }  // namespace repld

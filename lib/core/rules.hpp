@@ -123,6 +123,9 @@ enum class rule {
     stall_is_no_hang,              // R42 Deadlines follow progress: a stall gets recovery_limit
     hung_standby_restarted,        // R15 Position known: also while no election waits for it
     learns_committed_only,  // R9 Wait after a start: meanwhile it takes only committed values
+    unlogged_kept,          // R58 Unlogged tables: the last primary is not started as a standby
+    unlogged_awaited,       // R58 Unlogged tables: the others wait for it
+    resumes_own_history,    // R58 Unlogged tables: it resumes only if no other node has led since
     count_
 };
 

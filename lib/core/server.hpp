@@ -143,6 +143,9 @@ struct server_observation {
     // set together with `hangs`.
     bool stalled = false;
     bool waits_for_disk = false;  // stalled, and one of its processes is seen to wait for a disk
+    // R58: it is the primary, or was shut down cleanly as one, and its unlogged tables hold rows
+    // whose loss has not been accepted.
+    bool keeps_unlogged = false;
 };
 
 // As messages carry it.

@@ -50,11 +50,14 @@ struct last_written {
     // R36: it was still running when the keeper of this record went away in order.
     bool outlived = false;
     std::string archived{};  // R26: a file that it has reported as archived; may be empty
+    // R58: it has unlogged rows, and has been shut down in order, or may have been.
+    bool awaited = false;
     bool operator==(const last_written&) const = default;
     [[nodiscard]] bool newer_than(const last_written& other) const {
         if (under != other.under) return under > other.under;
         // Within one ballot the timeline changes when the primary was restored.
-        return end != other.end ? end > other.end : other.outlived && !outlived;
+        if (end != other.end) return end > other.end;
+        return awaited != other.awaited ? awaited : other.outlived && !outlived;
     }
 };
 

@@ -106,6 +106,7 @@ void fields(Codec c, typename Codec::template of<leader_report>& r) {
     c.if_set("may_stop", r.may_stop);
     c.if_set("archived", r.archived);
     c.if_set("committed", r.committed);
+    c.if_set("keeps_unlogged", r.keeps_unlogged);
     c.if_set("confirmed", r.confirmed);
 }
 
@@ -184,6 +185,7 @@ void fields(Codec c, typename Codec::template of<release>& m) {
     c("end", m.end);
     c.if_set("why", m.why);
     c.if_set("host_ends", m.host_ends);
+    c.if_set("awaited", m.awaited);
 }
 
 template <class Codec>

@@ -137,6 +137,7 @@ void fields(Codec c, typename Codec::template of<last_written>& w) {
     c.if_set("verified", w.verified);
     c.if_set("outlived", w.outlived);
     c.if_set("archived", w.archived);
+    c.if_set("awaited", w.awaited);
 }
 
 template <class Codec>

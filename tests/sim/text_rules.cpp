@@ -131,6 +131,9 @@ constexpr auto server_rules = std::to_array<rule_name>({
     {rule::stall_is_no_hang, "stall_is_no_hang"},
     {rule::hung_standby_restarted, "hung_standby_restarted"},
     {rule::learns_committed_only, "learns_committed_only"},
+    {rule::unlogged_kept, "unlogged_kept"},
+    {rule::unlogged_awaited, "unlogged_awaited"},
+    {rule::resumes_own_history, "resumes_own_history"},
 });
 
 constexpr rule_name row(std::size_t i) {

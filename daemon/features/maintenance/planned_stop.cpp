@@ -9,6 +9,7 @@
 #include "core/quorum.hpp"
 #include "features/archive/archive_monitor.hpp"
 #include "features/maintenance/paused_primary.hpp"
+#include "features/maintenance/unlogged_watch.hpp"
 #include "features/poolers/pooler_coordinator.hpp"
 #include "node/limits.hpp"
 #include "platform/boottime.hpp"
@@ -232,7 +233,16 @@ task<void> planned_stop::stop_primary() {
     postgres::local_server& server = node_.server.instance();
     if (node_.server.last().postmaster == 0) co_return;
     const bool was_primary = node_.server.last().core.state == server_state::primary;
-    if (!node_.cluster.state()->paused)
+    const bool is_paused = node_.cluster.state()->paused.has_value();
+    if (const auto databases = unlogged_.databases(); !databases.empty() && !is_paused)
+        node_.events.record(
+            {severity::warning,
+             "unlogged_kept",
+             fmt::format("stopping the primary without a switchover, which would empty the "
+                         "unlogged tables in database {}",
+                         fmt::join(databases, ", ")),
+             {}});
+    else if (!is_paused)
         node_.events.log.warning(
             keeps_role_ ? "no fit standby can take over; this node stays the primary while "
                           "PostgreSQL restarts"
@@ -273,7 +283,8 @@ task<void> planned_stop::prepare(stop_cause cause) {
     if (!node_.cluster.leads()) co_await step_back();
     // A standby may have been promoted meanwhile.
     if (node_.cluster.leads()) {
-        co_await hand_over(cause);
+        const bool has_unlogged_rows = co_await unlogged_.survey();  // R58
+        if (!has_unlogged_rows) co_await hand_over(cause);
         if (!node_.cluster.leads()) {
             co_await step_back();
             // systemd would kill it, and leave half a file.

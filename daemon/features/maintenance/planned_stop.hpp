@@ -12,6 +12,7 @@ namespace repld {
 
 class paused_primary_restart;
 class pooler_coordinator;
+class unlogged_watch;
 
 enum class stop_cause {
     restart,        // the server is expected back soon: apt, systemctl restart
@@ -21,8 +22,8 @@ enum class stop_cause {
 class planned_stop {
 public:
     planned_stop(const maintenance_context& node, pooler_coordinator& poolers,
-                 paused_primary_restart& paused_primary)
-        : node_(node), poolers_(poolers), paused_primary_(paused_primary) {}
+                 paused_primary_restart& paused_primary, unlogged_watch& unlogged)
+        : node_(node), poolers_(poolers), paused_primary_(paused_primary), unlogged_(unlogged) {}
 
     // Afterwards the server can be stopped without losing or delaying a commit. A primary is
     // already stopped then, except for a restart in a paused cluster. Every wait is bounded, or
@@ -53,6 +54,7 @@ private:
     const maintenance_context& node_;
     pooler_coordinator& poolers_;
     paused_primary_restart& paused_primary_;
+    unlogged_watch& unlogged_;
     bool preparing_ = false;
     bool keeps_role_ = false;
     bool host_shuts_down_ = false;

@@ -169,8 +169,11 @@ public:
                               "no rows in them",
                               impact::warning,
                               "unlogged tables would be emptied",
-                              "Use ALTER TABLE ... SET LOGGED for rows that must survive, or add "
-                              "\"unlogged\" to postgres.accept_differences."});
+                              "While they hold rows, a restart or reboot of the primary causes no "
+                              "switchover, so writes stop until it is back. Use ALTER TABLE ... "
+                              "SET LOGGED for rows that must survive a failover, or add "
+                              "\"unlogged\" to postgres.accept_differences on every data node to "
+                              "accept their loss and switch over."});
         // The server goes on with older rules, which no view shows.
         if (!standby_.hba_error.empty())
             found_.push_back(

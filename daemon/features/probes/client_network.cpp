@@ -180,6 +180,14 @@ task<void> client_network_watch::check() {
 // An ordinary switchover with all its checks, so nothing is lost. The target has no failed link,
 // so the primary role does not move back and forth.
 task<void> client_network_watch::switch_over(interface_address lost) {
+    // R58
+    if (!peers_.own_status().unlogged_rows.empty()) {
+        events_.log.warning(fmt::format(
+            "clients cannot reach {}, but a switchover would empty unlogged tables; to accept "
+            "that, run \"replctl standby switchover\"",
+            lost.address));
+        co_return;
+    }
     auto others = co_await ask_other_members();
     // An address that every host has belongs to a network within each host.
     for (member_addresses& other : others)

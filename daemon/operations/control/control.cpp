@@ -101,16 +101,23 @@ task<api::start_check_response> check_start(const control_context& ctx,
             fmt::format("its system identifier is {}, but that of cluster \"{}\" is {}",
                         request.system_identifier, durable.cluster, durable.data_identifier()));
     const bool after_reboot = co_await ctx.paused_primary->allows_start();
+    // R58: after a boot the core may not have seen the server yet.
+    if (ctx.server->last().core.state == server_state::unknown) co_await ctx.server->observe();
     ctx.cluster.advance_clock();
     start_verdict verdict = ctx.cluster.core().may_start(platform::boot_now());
     if (after_reboot) verdict = {true, "a majority confirms that the cluster is still paused", {}};
+    // R58: the daemon is about to remove that file. In a pause it is an operator's.
+    if (verdict.as_it_is && request.has_standby_signal && !ctx.cluster.state()->paused)
+        verdict = {false, "repld is about to start it as the primary", {}, true};
+    const char* allowed =
+        verdict.as_it_is ? "start in its previous role" : "only start as a standby";
+    if (verdict.stays_down) allowed = "not, because it would lose its unlogged rows";
     ctx.events.log.info(
-        fmt::format("PostgreSQL is about to start and may {}: {}",
-                    verdict.as_it_is ? "start in its previous role" : "only start as a standby",
-                    verdict.reason));
+        fmt::format("PostgreSQL is about to start and may {}: {}", allowed, verdict.reason));
     co_return api::start_check_response{
         true, verdict.as_it_is, verdict.reason,
-        std::chrono::duration_cast<std::chrono::milliseconds>(verdict.lease_left)};
+        std::chrono::duration_cast<std::chrono::milliseconds>(verdict.lease_left),
+        verdict.stays_down};
 }
 
 }  // namespace

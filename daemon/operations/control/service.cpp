@@ -55,7 +55,9 @@ service_view service_view_of(const control_context& ctx, const api::service_requ
     v.paused_as_primary = v.paused && ctx.cluster.state()->leader == ctx.cluster.id();
     v.failover_meant = request.failover;
     v.forced = request.force;
-    v.may_start_as_it_is = ctx.cluster.core().may_start(platform::boot_now()).as_it_is;
+    const start_verdict verdict = ctx.cluster.core().may_start(platform::boot_now());
+    v.may_start_as_it_is = verdict.as_it_is;
+    v.stays_down = verdict.stays_down;
     v.primary_known = ctx.cluster.leader() != 0 && ctx.cluster.leader() != ctx.cluster.id() &&
                       ctx.cluster.view().writable;
     if (const auto why = commits_would_wait(ctx.cluster, ctx.peers)) v.holds_commits = why->detail;

@@ -114,6 +114,13 @@ service_plan plan_service(service_action requested, const service_view& v) {
     if (requested == service_action::start) {
         if (v.running && v.shutting_down) return plan_stop(service_action::restart, v);
         if (v.running) return refused(requested, "It is already running.");
+        if (v.stays_down && !v.forced)
+            return refused(
+                requested, "A start as a standby would empty its unlogged tables.",
+                fmt::format("repld starts it as the primary {}. Use --force to start it as a "
+                            "standby anyway.",
+                            v.paused ? R"(after "replctl cluster resume")"
+                                     : R"(once it is elected; see "replctl cluster explain")"));
         service_plan plan;
         add_start(plan, v);
         return plan;

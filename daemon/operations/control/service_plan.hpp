@@ -31,6 +31,7 @@ struct service_view {
     bool shutting_down = false;
     bool drained = false;           // repld does not start it (R46)
     std::string handover_advice{};  // for the primary: the checked ways to avoid a failover
+    bool stays_down = false;        // R58
 };
 
 struct service_plan {

@@ -12,6 +12,7 @@
 #include "features/peers/peers.hpp"
 #include "features/security/proofs.hpp"
 #include "features/slots/slots.hpp"
+#include "features/subscriptions/subscription_keeper.hpp"
 #include "node/join_state.hpp"
 #include "node/limits.hpp"
 #include "postgres/client/connection.hpp"
@@ -229,6 +230,8 @@ task<leave_reply> end_cluster(const leave_context& ctx, std::string by, bool dry
                 why.hint = "The cluster is still paused; run \"replctl cluster resume\".";
         co_return why;
     }
+    const std::vector<std::string> left = co_await restore_subscriptions(ctx);
+    for (const std::string& line : left) reply.notices.push_back("left: " + line);
     reply.notices.push_back(what_stays(ctx));
     co_return reply;
 }

@@ -15,6 +15,7 @@
 #include "policy/successors.hpp"
 #include "server/inspect/next_start.hpp"
 #include "server/inspect/server_facts.hpp"
+#include "server/unlogged_rows.hpp"
 
 namespace repld {
 
@@ -97,6 +98,10 @@ task<restart_view> examine_cluster(const node_services& ctx, bool pending_only) 
 task<std::string> choose_successor(const switchover_context& ctx, restart_plan& plan) {
     if (!plan.lowered.empty())
         co_return fmt::format("the primary has to lower {} first", fmt::join(plan.lowered, ", "));
+    const std::set<std::string> unlogged = co_await find_unlogged_rows(ctx);
+    if (!unlogged.empty())
+        co_return fmt::format("a switchover would empty the unlogged tables in database {}",
+                              fmt::join(unlogged, ", "));
     std::string why = "no standby can take over";
     std::vector<api::finding> concerns;  // about the successor
     for (const node_id id : plan.candidates) {

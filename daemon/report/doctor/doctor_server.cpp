@@ -292,8 +292,7 @@ void check_durability(const examined_node& n, const api::config_facts& config, f
                     fmt::format("a failover can lose rows that the publisher will not send again, "
                                 "in subscription {}",
                                 fmt::join(config.subscriptions, ", ")),
-                    "Run \"replctl cluster settings synchronous 1\" and ALTER SUBSCRIPTION ... SET "
-                    "(synchronous_commit = on).");
+                    "Run \"replctl cluster settings synchronous 1\".");
 }
 
 void check_tablespaces(const examined_node& n, const api::config_facts& config, finding_sink& out) {

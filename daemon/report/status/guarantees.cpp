@@ -197,25 +197,6 @@ std::vector<diagnostic> judge_configuration(const nlohmann::json& facts,
     return found;
 }
 
-std::vector<diagnostic> judge_subscriptions(const nlohmann::json& subscriptions) {
-    std::vector<diagnostic> found;
-    if (!subscriptions.is_array()) return found;
-    for (const auto& one : subscriptions) {
-        const std::string name = text_in(one, "name");
-        const std::string database = text_in(one, "database");
-        found.push_back(
-            {fmt::format(
-                 "subscription {} in database \"{}\" does not wait for synchronous "
-                 "standbys: a failover can lose rows that the publisher will not send again",
-                 name, database),
-             fmt::format(
-                 "In database \"{}\" run: ALTER SUBSCRIPTION {} SET (synchronous_commit = on)",
-                 database, name),
-             cause_id::durability});
-    }
-    return found;
-}
-
 // Without the age of the query, which would make a new problem of each check.
 std::vector<diagnostic> judge_replay(const nlohmann::json& session, const replay_stall& stall) {
     constexpr duration patience = std::chrono::minutes(1);

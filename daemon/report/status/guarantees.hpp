@@ -35,15 +35,6 @@ void check_history(health_monitor& health, const cluster_state& state, node_id s
     const nlohmann::json& facts, const std::vector<postgres::config_error>& disabled,
     const cluster_state& state);
 
-// A subscription has its own synchronous_commit, which defaults to off. Its worker then confirms
-// rows to the publisher that no standby has, and after a failover they are never sent again.
-inline constexpr const char* subscriptions_question = R"(
-SELECT json_agg(json_build_object('name', quote_ident(s.subname), 'database', d.datname)
-                ORDER BY d.datname, s.subname) AS subscriptions
-  FROM pg_catalog.pg_subscription s JOIN pg_catalog.pg_database d ON d.oid = s.subdbid
-  WHERE s.subenabled AND lower(s.subsynccommit) IN ('off', 'false', 'no', '0', 'local'))";
-[[nodiscard]] std::vector<diagnostic> judge_subscriptions(const nlohmann::json& subscriptions);
-
 struct replay_stall {
     duration lasted{};
     bool may_be_elected = true;

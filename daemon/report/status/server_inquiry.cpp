@@ -9,6 +9,8 @@
 #include <utility>
 #include <vector>
 
+#include "core/units.hpp"
+#include "features/subscriptions/subscription_keeper.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/archive/archive_status.hpp"
 #include "postgres/client/connection.hpp"
@@ -44,22 +46,6 @@ SELECT pg_catalog.json_build_object(
     FROM pg_catalog.pg_settings s WHERE s.pending_restart AND (s.setting <> s.boot_val OR
       s.name IN (SELECT pg_catalog.lower(f.name) FROM pg_catalog.pg_file_settings f))))::text)";
 
-// repld's session overrides the parameter; reset_val is what it began with.
-constexpr const char* weak_commits_question = R"(
-SELECT coalesce(string_agg(whom, ', ' ORDER BY whom), '') FROM (
-  SELECT 'the server' AS whom FROM pg_settings
-    WHERE name = 'synchronous_commit' AND reset_val NOT IN ('on', 'remote_apply')
-  UNION ALL
-  SELECT coalesce(nullif(concat_ws(' in ', 'role ' || r.rolname, 'database ' || d.datname), ''),
-                  'all roles')
-    FROM pg_db_role_setting LEFT JOIN pg_roles r ON r.oid = setrole
-      LEFT JOIN pg_database d ON d.oid = setdatabase, unnest(setconfig) c
-    WHERE c ~* '^synchronous_commit=(?!(on|true|yes|1|remote_apply)$)'
-  UNION ALL
-  SELECT 'subscription ' || subname FROM pg_subscription
-    WHERE subenabled AND subsynccommit !~* '^(on|true|yes|1|remote_apply)$'
-  LIMIT 10) found)";
-
 // The problems that every observation shows.
 std::vector<diagnostic> judge_observation(const postgres::observation& seen,
                                           const cluster_service& cluster) {
@@ -82,11 +68,12 @@ timeline_id promoted_timeline(const schema::event_row& row) {
     return row.event == "promoted" ? timeline : 0;
 }
 
-server_inquiry::server_inquiry(const node_services& services)
+server_inquiry::server_inquiry(const node_services& services, subscription_keeper& subscriptions)
     : cluster_(services.cluster),
       events_(services.events),
       host_(services.host),
-      server_(services.server) {
+      server_(services.server),
+      subscriptions_(subscriptions) {
     if (server_ != nullptr)
         events_.health.add_source([this] { return judge_observation(server_->last(), cluster_); });
 }
@@ -169,7 +156,7 @@ task<void> server_inquiry::check_server() {
     co_await check_configuration();
     co_await server_->survey_archiving();
     co_await check_replay();
-    co_await check_subscriptions();
+    co_await subscriptions_.check();
     std::vector<diagnostic> programs;
     if (const auto wrong = co_await check_server_control(*server_))
         programs.push_back({wrong->text, wrong->hint, cause_id::programs});
@@ -265,29 +252,6 @@ task<void> server_inquiry::check_configuration() {
     for (const auto& line : postgres::read_config_errors(member_of(facts, "errors")))
         faulty_files_.insert(line.file);
     events_.health.set("files", judge_configuration(facts, *disabled, *cluster_.state()));
-}
-
-// In a session of its own, because the catalog may be locked.
-task<void> server_inquiry::check_subscriptions() {
-    const bool synchronous = cluster_.state() != nullptr &&
-                             cluster_.state()->settings.synchronous > 0 &&
-                             cluster_.state()->has_standby();
-    // A successor estimates the loss from its own answer too, since these catalogs are replicated.
-    if (!synchronous) weak_commits_.clear();
-    const bool matters = synchronous && postmaster() != 0;
-    if (!matters || !cluster_.leads()) events_.health.set("subscriptions", {});
-    if (!matters) co_return;
-    auto opened =
-        co_await postgres::connection::open(host_.conninfo.own_session(), shared_link_limit);
-    if (!opened) co_return;
-    std::string sql = fmt::format("SELECT ({}) AS subscriptions, ({}) AS weak",
-                                  subscriptions_question, weak_commits_question);
-    const auto rows = co_await (*opened)->query_simple(std::move(sql), shared_link_limit);
-    if (!rows) co_return;
-    weak_commits_ = rows->text(0, "weak");
-    if (!cluster_.leads()) co_return;
-    const json found = json::parse(rows->text(0, "subscriptions"), nullptr, false);
-    events_.health.set("subscriptions", judge_subscriptions(found));
 }
 
 // Reads the table of events, which is the same on every server. Seldom, because it takes a session.

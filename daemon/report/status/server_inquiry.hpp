@@ -20,9 +20,11 @@
 
 namespace repld {
 
+class subscription_keeper;
+
 class server_inquiry {
 public:
-    explicit server_inquiry(const node_services& services);
+    server_inquiry(const node_services& services, subscription_keeper& subscriptions);
     void add_jobs(scheduler& jobs);
     // Reports full disks, a failing archive_command, blocked replay, errors in the server's
     // configuration files and commits that bypass synchronous replication to the health monitor.
@@ -30,8 +32,6 @@ public:
     task<void> check_configuration();
     // The line that turns default_transaction_read_only on; empty: it is off.
     [[nodiscard]] const std::string& read_only_at() const { return read_only_at_; }
-    // As in node_status.
-    [[nodiscard]] const std::string& weak_commits() const { return weak_commits_; }
 
     struct findings {
         pid_t postmaster = 0;              // of which they are; 0: none ran
@@ -55,16 +55,15 @@ private:
     task<void> learn_timelines();
     task<void> check_disks();
     task<void> check_replay();
-    task<void> check_subscriptions();
 
     cluster_service& cluster_;
     event_service& events_;
     host_service& host_;
     server_service* server_;
+    subscription_keeper& subscriptions_;
     std::optional<async::disk_worker> disk_worker_;  // of its own, since a tablespace may hang
     findings last_;
     std::string read_only_at_;
-    std::string weak_commits_;
     lsn replayed_;
     boot_time replay_advanced_{};
     timeline_times timelines_;

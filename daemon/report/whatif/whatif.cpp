@@ -7,6 +7,7 @@
 #include "api/names.hpp"
 #include "core/assert.hpp"
 #include "core/placement.hpp"
+#include "core/spans.hpp"
 #include "node/commands/table.hpp"
 #include "node/gather.hpp"
 #include "node/unprotected.hpp"
@@ -66,6 +67,19 @@ forecast predict_loss(const forecast_input& input, const peer_service& peers,
     predicted.obstacle = loss_obstacle::too_few_standbys;
     predicted.downtime.reset();
     return predicted;
+}
+
+// R58: the row predicts a failure, and an orderly stop of the same hosts ends differently.
+void add_orderly_outage(const cluster_state& state, const node_status* primary,
+                        const loss_scenario& scenario, api::whatif_row& row) {
+    if (primary == nullptr || !scenario.lost.contains(state.leader) ||
+        primary->unlogged_rows.empty() || row.verdict != loss_verdict::automatic)
+        return;
+    row.details.push_back(fmt::format(
+        "An orderly restart or reboot of {} causes no switchover, which would empty the unlogged "
+        "tables in database {}. Writes stop until it is back, or for {} (primary_wait).",
+        quoted_name(&state, state.leader), fmt::join(primary->unlogged_rows, ", "),
+        describe_duration(state.settings.primary_wait)));
 }
 
 std::map<std::string, node_set> members_by_location(const cluster_state& state) {
@@ -154,16 +168,17 @@ task<api::reply<api::whatif_response>> run_whatif(const whatif_context& ctx,
     }
     api::whatif_response response = describe_cluster(input);
     response.source = ctx.cluster.own_member().name;
+    const node_status own = ctx.peers.own_status();
+    const node_status* primary =
+        facts.reachable.contains(state.leader) ? ctx.peers.status(state.leader) : &own;
     for (const loss_scenario& scenario : scenarios) {
         const forecast predicted = predict_loss(input, ctx.peers, scenario.lost);
         api::whatif_row row = describe_forecast(input, scenario, predicted);
         add_side_effects(input, scenario, predicted, facts.concerns, row);
+        add_orderly_outage(state, primary, scenario, row);
         response.rows.push_back(std::move(row));
     }
     api::reply<api::whatif_response> reply = std::move(response);
-    const node_status own = ctx.peers.own_status();
-    const node_status* primary =
-        facts.reachable.contains(state.leader) ? ctx.peers.status(state.leader) : &own;
     if (primary != nullptr && primary->commits)
         for (const api::obstacle& each : *primary->commits)
             reply.notices.push_back(fmt::format("even now, on primary {}: {}",

@@ -402,6 +402,13 @@ void election::hear(const envelope& from, const release& m) {
         others_.expect_wal(!m.host_ends);
     }
     if (m.host_ends && !others_.leader()) others_.hear_shutdown();
+    if (const auto& written = durable_.written;
+        m.awaited && !others_.leader() && written && written->under.node == from.from) {
+        last_written& last = *out_.change().written;
+        last.awaited = true;
+        last.end = std::max(last.end, m.end.value_or(last.end));
+        out_.write();
+    }
     if (auto* c = candidate(); c && c->at == candidacy::phase::asking) plan_to_ask_again(*c);
     if (covered) successor_.hear(m);
 }
@@ -633,12 +640,24 @@ std::optional<lsn> election::replay_target(const cluster_state& basis,
     return basis.sync ? locate(basis, durable_.confirmed.last).counts.end : lsn{};
 }
 
+// R58: the last primary continues its timeline, as it does under a higher ballot (R11).
+void election::resume(const candidacy& c, cluster_state value, const cluster_state& previous) {
+    standing_.settle();
+    out_.say(severity::notice, "elected",
+             fmt::format("{} was elected primary again for term {}, and continues on timeline {}",
+                         durable_.name_of(config_.id), c.under.term, c.position.timeline),
+             {{"position", to_string(c.position)}});
+    leader_.be_elected_again(c.under, c.attempt, std::move(value), previous);
+    mandate_.end();
+}
+
 void election::win(const candidacy& c, const accepted_value& basis) {
     cluster_state value = basis.value;
     auto why = eligibility_.why_not_by(basis, c.position);
     if (!why) why = eligibility_.why_short(value, c.position);
     if (why) return standing_.fail(why->reason, why->details, first_wait);
     const std::optional<lsn> reach = replay_target(value, c.position);
+    const bool resumes = postgres_.awaits_lease(value);
     value.leader = config_.id;
     ++value.version;
     value.paused.reset();      // only an operator's override gets here with one
@@ -658,6 +677,7 @@ void election::win(const candidacy& c, const accepted_value& basis) {
         value.sync = synchronous_set{{config_.id}, 1, {}};
     const accepted_value with_lost = newest_of(c.promises, durable_.accepted);
     if (mandate_.forces_quorum()) mandate_.start_era(value, with_lost.value);
+    if (resumes) return resume(c, std::move(value), basis.value);
     const timeline_id next = next_timeline(with_lost.value, c.opinions, c.promises,
                                            mandate_.forces_quorum() ? config_.id : 0);
     record_win(c, basis.value, next);

@@ -83,6 +83,7 @@ private:
     void record_win(const candidacy& c, const cluster_state& before, timeline_id timeline);
     [[nodiscard]] std::optional<lsn> replay_target(const cluster_state& basis,
                                                    const wal_position& own) const;
+    void resume(const candidacy& c, cluster_state value, const cluster_state& previous);
     void win(const candidacy& c, const accepted_value& basis);
 
     const node_config& config_;

@@ -45,6 +45,7 @@ std::optional<std::string> eligibility::why_not_candidate() const {
     const bool asked = standing_.is_asked();
     if (auto why = why_not_candidate(asked)) return why;
     const cluster_state& newest = others_.newest().value;
+    if (auto why = why_wait_for_unlogged(); why && !asked) return why;
     if (worth_salvaging()) return std::nullopt;
     if (const auto bytes = wal_lacking(*server_.position, standing_.must_reach()); bytes > 0)
         return fmt::format("it lacks {} of WAL that a reachable node holds", format_size(bytes));
@@ -56,14 +57,31 @@ std::optional<std::string> eligibility::why_not_candidate() const {
     return why_wait_for_primary(lost);
 }
 
+// The last primary is another node, which is likely to return, and its time is not up.
+bool eligibility::may_wait_for_primary() const {
+    const cluster_settings& settings = others_.newest().value.settings;
+    return durable_.written && durable_.written->under.node != config_.id &&
+           others_.expects_primary() &&
+           settings.usable(others_.without_leader()) < settings.primary_wait;
+}
+
+// R58
+std::optional<std::string> eligibility::why_wait_for_unlogged() const {
+    const cluster_state& newest = others_.newest().value;
+    if (!may_wait_for_primary() || !durable_.written->awaited ||
+        durable_.written->under.node != newest.leader || !in_force(rule::unlogged_awaited))
+        return std::nullopt;
+    return fmt::format(
+        "a promotion would empty the unlogged tables, so it is waiting up to {} for {} to return "
+        "(primary_wait)",
+        describe_duration(newest.settings.primary_wait), durable_.name_of(newest.leader));
+}
+
 // R36. Precondition: the server has a position.
 std::optional<std::string> eligibility::why_wait_for_primary(std::uint64_t lost) const {
     const std::optional<last_written>& written = durable_.written;
     const duration limit = others_.newest().value.settings.primary_wait;
-    if (!written || written->under.node == config_.id || !others_.expects_primary() ||
-        others_.newest().value.settings.usable(others_.without_leader()) >= limit ||
-        !in_force(rule::waits_for_primary))
-        return std::nullopt;
+    if (!may_wait_for_primary() || !in_force(rule::waits_for_primary)) return std::nullopt;
     const bool same_timeline = written->end.timeline == server_.position->timeline;
     const bool behind = lost > (same_timeline ? page_header : written_unasked);
     if (!behind && !(written->outlived && in_force(rule::waits_after_shutdown)))
@@ -109,7 +127,8 @@ std::optional<std::string> eligibility::why_not_candidate(bool asked) const {
                            describe_duration(limit.window));
     if (!asked && objection_.refusal()) return objection_.refusal();
     if (postgres_.strayed() || postgres_.foreign()) return server_.position_unknown;
-    if (server_.state != server_state::standby) {
+    const bool resumes = postgres_.awaits_lease(others_.newest().value) && !server_.start_deferred;
+    if (server_.state != server_state::standby && !resumes) {
         switch (server_.state) {
             case server_state::stopped: return "PostgreSQL is stopped";
             case server_state::starting: return "PostgreSQL is starting";
@@ -145,6 +164,9 @@ std::optional<eligibility::obstacle> eligibility::why_not_by(const accepted_valu
     const member* me = value.find(config_.id);
     if (me == nullptr || me->role != node_role::data) return obstacle{"it is no longer a member"};
     if (others_.pause_forbids(newest_value)) return obstacle{"the cluster is paused"};
+    if (server_.state == server_state::stopped && server_.keeps_unlogged &&
+        !postgres_.awaits_lease(value))
+        return obstacle{"PostgreSQL is stopped"};
     if (postgres_.strayed_by(value))
         return obstacle{fmt::format("it wrote WAL on timeline {}, which belongs to another node",
                                     server_.strayed)};

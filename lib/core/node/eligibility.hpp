@@ -41,6 +41,8 @@ public:
 private:
     [[nodiscard]] bool offers_wal() const;
     [[nodiscard]] std::optional<wal_position> position_soon() const;
+    [[nodiscard]] bool may_wait_for_primary() const;
+    [[nodiscard]] std::optional<std::string> why_wait_for_unlogged() const;
     [[nodiscard]] std::optional<std::string> why_wait_for_primary(std::uint64_t lost) const;
     [[nodiscard]] bool is_needed(const cluster_state& s) const;
 

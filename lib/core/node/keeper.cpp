@@ -230,6 +230,7 @@ void keeper::time_passes() {
             if (durable_.is_out_of_service()) return postgres_.explain("drained");
             // R34: a person may have stopped it for the pause, and will start it again.
             if (others_.pause_forbids(*durable_.accepted)) return;
+            if (postgres_.awaits_lease(others_.newest().value)) return stay_down();
             if ((postgres_.stays_down() || server_.lacks) && others_.leader_to_follow() == 0)
                 return;
             if (postgres_.is_left_to_person() || server_.start_deferred ||
@@ -240,6 +241,16 @@ void keeper::time_passes() {
             if (leaving_.is_asked() || voter_.is_promising() || standing_.stands()) return;
     }
     take(decide_next_step(gather_facts(nullptr)));
+}
+
+// R58
+void keeper::stay_down() {
+    const char* const text =
+        "PostgreSQL stays down until this node is the primary again, because a start as a standby "
+        "would empty its unlogged tables";
+    if (postgres_.explanation() == text) return;
+    postgres_.explain(text);
+    out_.say(severity::notice, "unlogged_kept", text);
 }
 
 // The server waits for WAL, as after a rewind. Only a leader has that WAL.
@@ -281,7 +292,8 @@ void keeper::finish_leaving() {
         config_.role != node_role::data || !durable_.in_cluster() || !durable_.accepted ||
         durable_.has_left() || server_.state == server_state::standby ||
         (down && (leaving_.host_ends() || start_failures_ > 0 || server_.lacks ||
-                  server_.start_deferred || identity_.is_copy() || durable_.self() == nullptr)) ||
+                  server_.start_deferred || identity_.is_copy() || durable_.self() == nullptr ||
+                  postgres_.awaits_lease(others_.newest().value))) ||
         ((down || unseen) &&
          (others_.pause_forbids(*durable_.accepted) || durable_.is_out_of_service()));
     if (quiet && voter_.may_stop()) leaving_.leave();

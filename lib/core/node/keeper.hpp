@@ -61,6 +61,7 @@ private:
     void begin_repair(const standby_step& step);
     bool leave_dead_end(const cluster_state& known);
     void end_waiting();
+    void stay_down();
     [[nodiscard]] bool waits_in_vain() const;
     [[nodiscard]] bool lacks_for_good() const;
     void distrust_strayed();

@@ -65,6 +65,14 @@ void leader::be_elected(const ballot& under, nonce attempt, cluster_state first_
     rounds_.send_round_to_all();
 }
 
+void leader::be_elected_again(const ballot& under, nonce attempt, cluster_state first_value,
+                              const cluster_state& previous) {
+    begin(reign::phase::electing, under, attempt, std::move(first_value));
+    primary_.start_instead_of_promoting();
+    rules_.succeed(previous);
+    rounds_.send_round_to_all();
+}
+
 void leader::found(std::uint64_t request, cluster_state first_value) {
     const ballot first = first_value.timelines.front().by;
     const nonce attempt = out_.random();

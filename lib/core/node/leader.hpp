@@ -23,6 +23,9 @@ public:
     // --- its beginning
     void be_elected(const ballot& under, nonce attempt, cluster_state first_value,
                     std::optional<lsn> reach, const cluster_state& previous);
+    // R58: its server is down, and starts as the primary that it was.
+    void be_elected_again(const ballot& under, nonce attempt, cluster_state first_value,
+                          const cluster_state& previous);
     // The first member of a new cluster.
     void found(std::uint64_t request, cluster_state first_value);
     // R31: the guard killed the previous daemon of this node.

@@ -131,7 +131,8 @@ bool own_server::votes_while_stopped() const {
     if (is_out_of_order() && stored_position() && counts_from_disk(*seen_.position)) return true;
     const timeline_id own = seen_.position->timeline;
     return known->gave_out(own) && !is_of_another(*known, config_.id, own) &&
-           (seen_.start_deferred || durable_.is_closed({durable_.own_term, config_.id}));
+           (seen_.start_deferred || seen_.keeps_unlogged ||
+            durable_.is_closed({durable_.own_term, config_.id}));
 }
 
 bool own_server::waits_to_vote() const {
@@ -156,6 +157,23 @@ bool own_server::recovers() const {
     // A promotion that failed has left no WAL of its own.
     return seen_.left && seen_.left->timeline == durable_.state()->last_timeline() &&
            seen_.state != server_state::standby && out_.now() - advanced_at_ < salvage_stall_limit;
+}
+
+// It continues its timeline, so it needs all the WAL that it has ever written there.
+bool own_server::awaits_lease(const cluster_state& known) const {
+    if (seen_.state != server_state::stopped || !seen_.keeps_unlogged ||
+        !in_force(rule::unlogged_kept))
+        return false;
+    if (!in_force(rule::resumes_own_history)) return true;
+    const bool hands_over =
+        known.switchover && known.switchover->at == switchover_plan::phase::handing_over;
+    if (known.leader != config_.id || hands_over || is_unsure() || durable_.rejoining ||
+        durable_.went_back || durable_.other_era)
+        return false;
+    const std::optional<wal_position>& end = seen_.position ? seen_.position : seen_.left;
+    if (!end) return seen_.finds_end || out_.now() - advanced_at_ < return_patience;
+    return end->timeline == known.last_timeline() && *end >= durable_.flushed &&
+           !(durable_.written && durable_.written->end > *end);
 }
 
 // R26: a rewind removes every trace of a timeline, but other servers may have followed this one.

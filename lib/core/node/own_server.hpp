@@ -34,6 +34,8 @@ public:
     [[nodiscard]] bool is_out_of_order() const;
     // R35: it is a former primary, and will soon know the end of its WAL or be up with it.
     [[nodiscard]] bool recovers() const;
+    // R58: it is down, and stays so until this node has the lease again or another node leads.
+    [[nodiscard]] bool awaits_lease(const cluster_state& known) const;
 
     // --- the task
     std::uint64_t run(server_task what, std::uint64_t after = 0);
@@ -76,6 +78,7 @@ public:
     }
     void change();
     void shut_down();
+    void note_unlogged(bool kept) { seen_.keeps_unlogged = kept; }
     void distrust(std::string why);
 
     // A look or a freeze has just shown a standby that receives nothing. The next look would tell

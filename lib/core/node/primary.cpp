@@ -21,6 +21,8 @@ constexpr duration restart_limit = std::chrono::seconds(30);
 constexpr duration crash_loop_window = std::chrono::minutes(5);
 // For this long after the promotion a look may still show the server as a standby.
 constexpr duration seen_late = std::chrono::seconds(2);
+// R58: for the second half of "pg_ctl restart".
+constexpr duration own_start_patience = std::chrono::seconds(3);
 
 // The observation distinguishes a clean shutdown from a crash.
 std::string how_it_stopped(const server_observation& server) {
@@ -50,7 +52,7 @@ void primary::begin() {
     promoted_at_ = reign_.is(reign::phase::leading) ? now_ : boot_time{};
     fork_ = {};
     timeline_ = 0;
-    retries_ = false;
+    retries_ = resumes_ = starts_unlogged_ = false;
     asks_archive_ = true;
 }
 
@@ -68,6 +70,7 @@ void primary::promote_when_safe() {
     const auto end = rounds_.lease_end();
     const boot_time needed = now_ + rounds_.least_lease();
     if (!end || *end < needed || !guard_.covers(needed - rounds_.guard_margin())) return;
+    if (resumes_) return resume();
     if (!rules_.fits_promotion()) return;
     if (postgres_.is_busy()) return;
     reign_.enter(reign::phase::promoting);
@@ -81,6 +84,19 @@ void primary::promote_when_safe() {
     postgres_.run(promote_server{in_force(rule::timelines_from_register) ? timeline : 0,
                                  now_ + promote_limit, asks_archive_,
                                  knows_file ? written->archived : "", reach_});
+}
+
+// R58. Its files have the commit rule with which it was shut down, and S has not changed since.
+void primary::resume() {
+    if (server_.state != server_state::stopped || !server_.keeps_unlogged)
+        return reign_.stop("PostgreSQL was started outside repld", now_);
+    if (postgres_.is_busy() || server_.start_deferred) return;
+    reign_.enter(reign::phase::leading);
+    rounds_.see_writable(false);
+    rounds_.list_fork(false);
+    promoted_at_ = now_;
+    postgres_.explain({});
+    start_again();
 }
 
 // A checkpointer that is syncing applies no list. Another election would only add to that wait.
@@ -195,7 +211,7 @@ void primary::await_answer() {
         return;
     }
     // R42: killing a shutdown that advances would only add a crash recovery to the outage.
-    const bool planned = server_.shutting_down.contains(config_.id);
+    const bool planned = server_.shutting_down.contains(config_.id) || server_.keeps_unlogged;
     if (now_ - advanced_at_ < patience && (planned || !has_alternative_within(waited))) return;
     reign_.stop(server_.reason.empty()
                     ? std::string("PostgreSQL is not responding")
@@ -211,10 +227,15 @@ void primary::judge_death() {
     if (rounds_.proposal() && rounds_.committed() && rounds_.committed()->paused &&
         !rounds_.proposal()->paused)
         return;
-    if (server_.keeps_role && reign_.is(reign::phase::leading) && !reign_.is_reclaiming())
+    // R58: it was shut down cleanly without notice, as by pg_ctl.
+    const bool keeps_tables = server_.keeps_unlogged &&
+                              !server_.shutting_down.contains(config_.id) &&
+                              in_force(rule::unlogged_kept);
+    if ((server_.keeps_role || keeps_tables) && reign_.is(reign::phase::leading) &&
+        !reign_.is_reclaiming())
         return await_return();
     // A second crash soon after the first: hand over.
-    if (reign_.is(reign::phase::leading) && !reign_.is_reclaiming() &&
+    if (reign_.is(reign::phase::leading) && !reign_.is_reclaiming() && !server_.keeps_unlogged &&
         (crashed_at_ == boot_time{} || now_ - crashed_at_ > crash_loop_window) &&
         rounds_.sent_value().settings.on_crash == crash_policy::restart)
         return restart_in_place();
@@ -232,6 +253,11 @@ void primary::await_return() {
                            now_);
     // R28: it would acknowledge commits before they could be held.
     if (server_.start_deferred || rules_.should_hold()) return;
+    if (server_.keeps_role || now_ - away_since_ >= own_start_patience) start_again();
+}
+
+void primary::start_again() {
+    starts_unlogged_ = server_.keeps_unlogged;
     out_.say(severity::notice, "restart", "starting PostgreSQL again as the primary");
     rules_.forget();
     postgres_.run(restart_server{now_ + restart_limit});
@@ -246,6 +272,13 @@ void primary::restart_in_place() {
 }
 
 void primary::started_again(const server_task_done& e) {
+    // R58: the server may still be as it was shut down, so this node would be elected again.
+    if (std::exchange(starts_unlogged_, false)) {
+        if (e.ok)
+            standing_.be_promoted();
+        else
+            standing_.step_back();
+    }
     if (!e.ok && reign_.leads())
         return reign_.stop(fmt::format("could not restart PostgreSQL: {}", e.text), now_);
     if (reign_.leads()) {

@@ -18,6 +18,8 @@ public:
     void begin();
     // As in promote_server.
     void replay_up_to(std::optional<lsn> reach) { reach_ = reach; }
+    // R58
+    void start_instead_of_promoting() { resumes_ = true; }
     // Waits until the value is accepted and the lease is longer than a promotion takes.
     void promote_when_safe();
     // True when it has been promoted.
@@ -39,6 +41,8 @@ private:
     void await_answer();
     void judge_death();
     void await_return();
+    void resume();
+    void start_again();
     void yield_to_faster();
     [[nodiscard]] bool yield_stalled_commits();
     [[nodiscard]] bool is_available(const member& m) const;
@@ -70,7 +74,9 @@ private:
     timeline_id timeline_ = 0;  // if not the one that the election assigned
     bool retries_ = false;      // the promotion waits until the register has that number
     bool asks_archive_ = true;
-    boot_time unknown_since_{};  // since when it does not answer; 0: it does
+    bool resumes_ = false;          // R58: it is started, not promoted
+    bool starts_unlogged_ = false;  // R58: its last start was from a clean shutdown with such rows
+    boot_time unknown_since_{};     // since when it does not answer; 0: it does
     boot_time
         recovering_since_{};   // since when it recovers from a crash of its own; 0: it does not
     boot_time advanced_at_{};  // when its recovery or shutdown was last seen to advance

@@ -129,15 +129,20 @@ void reign::end(std::string why, node_id successor, std::optional<wal_position> 
     voter_.drop_closed_lease(why);
     others_.forget_leader();
     guard_.renew_token();
+    // R58: an older copy of the data must not continue this timeline.
+    if (server_.keeps_unlogged && wal_end && durable_.written)
+        out_.change().written->end = std::max(durable_.written->end, *wal_end);
     const auto written = out_.write();
     guard_.disarm_for_good();
     // R36: after a planned stop the standbys wait for this server if they lack WAL.
     const bool returns = host_ends_ || (returns_ && wal_end) ||
                          (successor == 0 && server_.shutting_down.contains(config_.id));
+    // R58. A server that has kept its role has had its time, or has failed to start.
+    const bool awaited = (host_ends_ || server_.shutting_down.contains(config_.id)) &&
+                         successor == 0 && server_.keeps_unlogged && !server_.keeps_role;
+    const release released{closed, successor, wal_end, why, returns, awaited};
     for (const node_id id : voters)
-        if (id != config_.id)
-            guard_.when_disarmed(written,
-                                 send{id, {}, release{closed, successor, wal_end, why, returns}});
+        if (id != config_.id) guard_.when_disarmed(written, send{id, {}, released});
     for (const auto& request : waiting_)
         out_.put(reply{request.request, error{errc::unreachable, "the primary stepped down", why}});
     waiting_.clear();

@@ -299,6 +299,7 @@ leader_report rounds::report() const {
     r.may_stop = may_stop_;
     r.confirmed = confirmed_;
     r.archived = server_.archive.newest;
+    r.keeps_unlogged = server_.keeps_unlogged;
     return r;
 }
 

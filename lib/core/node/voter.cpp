@@ -691,6 +691,7 @@ void voter::note_contact(const envelope& from, const ballot& under, const leader
 void voter::note_written(last_written told) {
     const bool receives_more = !host_ends_ && server_.state == server_state::standby;
     told.outlived = stops_at_ && told.under.node != config_.id && !receives_more;
+    told.awaited = told.outlived && others_.leader() && others_.leader()->report.keeps_unlogged;
     if (told.outlived && server_.position && server_.position->timeline == told.end.timeline)
         told.end = std::max(told.end, *server_.position);
     const std::optional<last_written>& kept = durable_.written;
