@@ -65,6 +65,7 @@ struct node_status {
     term_number term = 0;
     node_id leader = 0;
     int server_version = 0;
+    int origin_limit = 0;  // origin_limit_name(), when its server last ran; 0: not known
     std::string program_version;
     std::string program_commit;
     // The problem of its guard; "off": switched off; empty: none, or a witness.
@@ -176,6 +177,7 @@ struct node_status {
         field.if_set("shutting_down", shutting_down);
         field.if_set("waiting", waiting);
         field.if_set("replay_paused", replay_paused);
+        field.if_set("origin_limit", origin_limit);
         field("readiness", ready);
         field.if_set("configuration_stamp", configuration_stamp);
         field.if_set("why_fitness_unknown", why_fitness_unknown);

@@ -11,6 +11,7 @@
 #include "api/names.hpp"
 #include "api/stored.hpp"
 #include "policy/preconditions.hpp"
+#include "policy/replay_limits.hpp"
 
 namespace repld {
 
@@ -26,11 +27,6 @@ struct stored_restart {
         journal.fields(field);
     }
 };
-
-// A standby needs at least the values of the primary whose WAL it replays
-// (CheckRequiredParameterValues() in xlog.c).
-constexpr std::array replay_limits{"max_connections", "max_worker_processes", "max_wal_senders",
-                                   "max_prepared_transactions", "max_locks_per_transaction"};
 
 std::int64_t next_limit(const restart_node& node, const std::string& name) {
     std::int64_t value = node.facts.limit(name);
@@ -48,7 +44,7 @@ public:
     restart_plan plan() {
         check_cluster();
         if (!primary_.unavailable.empty()) return std::move(plan_);
-        for (const char* limit : replay_limits)
+        for (const std::string& limit : replay_limits(primary_.facts))
             if (next_limit(primary_, limit) < primary_.facts.limit(limit))
                 plan_.lowered.emplace_back(limit);
         plan_.restarts_primary = !view_.pending_only || !primary_.next.pending.empty();
@@ -165,7 +161,7 @@ private:
     }
 
     void check_limits(node_id id, const restart_node& node) {
-        for (const char* limit : replay_limits) {
+        for (const std::string& limit : replay_limits(node.facts)) {
             const std::int64_t needed = next_limit(primary_, limit);
             if (next_limit(node, limit) >= needed) continue;
             add(cause_id::settings, finding_verdict::blocked,
@@ -181,9 +177,10 @@ private:
         const auto node = view_.nodes.find(id);
         if (node == view_.nodes.end() || !node->second.unavailable.empty()) return false;
         if (node->second.facts.apply_delay_ms > 0) return false;
-        return std::ranges::all_of(replay_limits, [&](const char* limit) {
-            return next_limit(node->second, limit) <= next_limit(primary_, limit);
-        });
+        return std::ranges::all_of(
+            replay_limits(node->second.facts), [&](const std::string& limit) {
+                return next_limit(node->second, limit) <= next_limit(primary_, limit);
+            });
     }
 
     const restart_view& view_;

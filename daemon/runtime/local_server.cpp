@@ -74,6 +74,11 @@ void local_node::make_server(const node_hooks& hooks) {
     postgres::server_settings settings = server_settings_of(config, log);
     settings.slots = hooks.slots_to_load;
     settings.file_edits = [this] { return state() == nullptr || state()->settings.file_edits; };
+    settings.primary_origin_limit = [this] {
+        const node_status* const primary =
+            state() != nullptr ? peers_->status(state()->leader) : nullptr;
+        return primary != nullptr ? primary->origin_limit : 0;
+    };
     settings.membership = [this] { return mark_wish(); };
     settings.other_programs = [this](int version) { return program_places(version); };
     settings.archived_history = [this] { return archive->known(); };

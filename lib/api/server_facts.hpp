@@ -108,6 +108,7 @@ struct server_facts {
     std::optional<double> longest_seconds{};
     std::int64_t prepared = 0;
     std::int64_t backups = 0;
+    std::int64_t origins = 0;  // replication origins
 
     std::string archive_mode{};
     bool archive_failing = false;
@@ -151,7 +152,8 @@ struct server_facts {
                    replay_bytes_behind, sessions, long_transactions, longest_seconds, prepared,
                    backups, archive_mode, archive_failing, archive_failed_wal, archive_ready, slots,
                    rewind_slot, senders);
-        API_FIELDS_IF_SET(replay_held_by, free_bytes, serves_configured_directory, archive_path);
+        API_FIELDS_IF_SET(replay_held_by, free_bytes, serves_configured_directory, archive_path,
+                          origins);
         field.if_set("closed_folders", unreadable_directories);
         field.if_set("exposed_folders", exposed_directories);
     }

@@ -22,6 +22,7 @@ failover:
   - test_partition.py::test_lost_quorum
 logical_slots:
   - test_logical_slots.py::test_three_consumers_get_everything_through_a_switchover_and_a_crash
+  - test_standby_limits.py::test_every_parameter_that_sizes_the_server_is_classified
 lost:
   - test_lost.py::test_the_report_is_the_net_effect
   # Lost rows were rewound before they had been saved.

@@ -126,6 +126,7 @@ constexpr parameter_rule parameter_rules[] = {
     {"max_connections", is_lowered, impact::warning, limit_lowered},
     {"max_prepared_transactions", is_lowered, impact::warning, limit_lowered},
     {"max_replication_slots", is_lowered, impact::warning, limit_lowered},
+    {"max_active_replication_origins", is_lowered, impact::warning, limit_lowered},
     {"max_wal_senders", is_lowered, impact::warning, limit_lowered},
     {"max_logical_replication_workers", is_lowered, impact::warning, limit_lowered},
     {"search_path", is_changed, impact::warning, results_change},

@@ -239,7 +239,9 @@ task<result<postgres::control_data>> restore_stager::verify_and_configure(stagin
     postgres::limit_values wanted;
     if (restored->primary_limits.contains(prepared))
         wanted[prepared] = restored->primary_limits.at(prepared);
-    const auto prepare = [s, wanted, timeline = restored->timeline,
+    // The limit on origins may have been raised since the backup.
+    const int origins = node_.server->instance().settings().primary_origin_limit();
+    const auto prepare = [s, wanted, origins, timeline = restored->timeline,
                           first = known == nullptr]() -> result<void> {
         if (auto early = check_backup_time(s); !early) return early;
         if (!first && timeline == s.target.timeline)
@@ -247,7 +249,9 @@ task<result<postgres::control_data>> restore_stager::verify_and_configure(stagin
         if (first)
             if (auto kept = keep_configuration(s.place); !kept) return kept;
         if (auto done = prepare_first_start(s); !done) return done;
-        const auto raised = postgres::raise_limits(s.place.data(), wanted);
+        postgres::limit_values limits = postgres::required_origin_limit(s.place.data(), origins);
+        limits.insert(wanted.begin(), wanted.end());
+        const auto raised = postgres::raise_limits(s.place.data(), limits);
         return raised ? result<void>() : result<void>(raised.error());
     };
     const auto prepared_side = co_await on_disk(prepare, slow_disk_limit);

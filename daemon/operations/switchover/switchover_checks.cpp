@@ -248,7 +248,7 @@ private:
             fmt::format("{} is free in the data directory of {}", rounded_size(free), to_));
     }
 
-    // A server with lower values than the new primary does not start as its standby.
+    // A server with lower values than the new primary stops replaying as its standby.
     void limits(const api::server_facts& target) {
         std::vector<std::string> too_low;
         for (const auto& [id, facts] : v_.facts) {

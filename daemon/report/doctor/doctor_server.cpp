@@ -184,12 +184,18 @@ void check_lost_rows(const examined_node& n, finding_sink& out) {
 
 void check_standby_limits(const examined_node& n, finding_sink& out) {
     if (n.leads() || !n.view.reports.contains(n.view.leader)) return;
-    const std::string lower =
-        limits_below(n.report.server, n.view.reports.at(n.view.leader).server);
+    api::server_facts primary = n.view.reports.at(n.view.leader).server;
+    const std::string lower = limits_below(n.report.server, primary);
+    primary.origins = 1;
+    if (const std::string later = limits_below(n.report.server, primary);
+        lower.empty() && !later.empty())
+        return out.add(severity_level::warning, cause_id::limits,
+                       fmt::format("lower than on the primary: {}", later),
+                       "Raise it on this node. It also limits replication origins, so replay can "
+                       "stop once the cluster has subscriptions.");
     if (lower.empty()) return out.ok(cause_id::limits, "no limit is lower than on the primary");
-    out.report(
-        cause_id::limits, fmt::format("lower than on the primary: {}", lower),
-        "Raise these parameters on this node; otherwise PostgreSQL cannot start as a standby.");
+    out.report(cause_id::limits, fmt::format("lower than on the primary: {}", lower),
+               "Raise these parameters on this node; otherwise PostgreSQL can stop replaying WAL.");
 }
 
 void check_standby_capacity(const examined_node& n, finding_sink& out) {

@@ -184,6 +184,10 @@ void status_exchange::add_server_status(const node_view& v, node_status& s) cons
               : !server_->doing().empty()  ? server_->doing()
                                            : server_word(o.core.state);
     if (host_.upgrading() && server_->doing().empty() && !s.is_running()) s.state = "upgrading";
+    const node_status* const previous = peers_.status(cluster_.id());
+    s.origin_limit = o.parameters          ? o.parameters->origin_limit
+                     : previous != nullptr ? previous->origin_limit
+                                           : 0;
     s.upstream = o.core.upstream == UINT32_MAX ? 0 : o.core.upstream;
     s.streaming = o.core.streaming;
     s.server_version = o.server_version;

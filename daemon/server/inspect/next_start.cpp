@@ -13,6 +13,7 @@
 #include "platform/parse_number.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/data_mode.hpp"
+#include "postgres/format/standby_limits.hpp"
 #include "process/runner.hpp"
 #include "server/inspect/parameter_values.hpp"
 
@@ -30,6 +31,7 @@ constexpr const char* start_facts_sql = R"(
 SELECT current_setting('config_file') AS config_file,
   (SELECT count(*) FROM pg_get_replication_slots()) AS max_replication_slots,
   (SELECT count(*) FROM pg_stat_get_wal_senders()) AS max_wal_senders,
+  (SELECT count(*) FROM pg_show_replication_origin_status()) AS origins,
   (SELECT count(*) FROM pg_prepared_xact()) AS max_prepared_transactions,
   (SELECT min(slot_name) FROM pg_get_replication_slots() WHERE slot_type = 'logical') AS logical,
   (SELECT format('%s has an error in line %s',
@@ -173,9 +175,13 @@ task<void> check_memory(const start_trial& trial, std::int64_t needed, obstacle_
 // What the server finds out only when it reads its data, or when a client connects.
 task<void> check_against_data(const start_trial& trial, const postgres::row_set& facts,
                               postgres::connection& session, obstacle_list& found) {
+    std::map<std::string, long long> in_use;
     for (const char* name :
-         {"max_replication_slots", "max_wal_senders", "max_prepared_transactions"}) {
-        const long long used = facts.number(0, name).value_or(0);
+         {"max_replication_slots", "max_wal_senders", "max_prepared_transactions"})
+        in_use[name] = facts.number(0, name).value_or(0);
+    long long& origins = in_use[postgres::origin_limit_name(session.server_version() / 10000)];
+    origins = std::max<long long>(origins, facts.number(0, "origins").value_or(0));
+    for (const auto& [name, used] : in_use) {
         if (used == 0) continue;
         const auto value = co_await trial_value(trial, name);
         if (value && platform::parse_number<long long>(*value).value_or(used) < used)

@@ -10,17 +10,13 @@
 #include "core/upstream.hpp"
 #include "node/limits.hpp"
 #include "platform/parse_number.hpp"
+#include "policy/replay_limits.hpp"
 #include "postgres/rewind/rewind_slot.hpp"
 #include "postgres/server/server.hpp"
 
 namespace repld {
 
 namespace {
-
-// A standby does not start if one of these is lower than on its primary.
-constexpr const char* standby_limits[] = {"max_connections", "max_worker_processes",
-                                          "max_wal_senders", "max_prepared_transactions",
-                                          "max_locks_per_transaction"};
 
 struct setting_rule {
     const char* setting;
@@ -83,7 +79,7 @@ std::vector<setting_finding> check_settings(const api::setting_values& values, s
 }
 
 std::vector<std::string> checked_settings() {
-    std::vector<std::string> names(std::begin(standby_limits), std::end(standby_limits));
+    std::vector<std::string> names = postgres::all_standby_limits();
     for (const setting_rule& r : setting_rules) names.emplace_back(r.setting);
     return names;
 }
@@ -164,8 +160,8 @@ archiver_remark check_archiver(const api::server_facts& facts) {
 std::string limits_below(const api::server_facts& standby, const api::server_facts& primary) {
     if (!standby.answered() || !primary.answered()) return {};
     std::vector<std::string> lower;
-    for (const char* name : standby_limits)
-        if (standby.limit(name) < primary.limit(name))
+    for (const std::string& name : replay_limits(primary))
+        if (standby.limits->contains(name) && standby.limit(name) < primary.limit(name))
             lower.push_back(
                 fmt::format("{} {} < {}", name, standby.limit(name), primary.limit(name)));
     return fmt::to_string(fmt::join(lower, ", "));

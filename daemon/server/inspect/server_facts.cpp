@@ -36,9 +36,8 @@ SELECT json_build_object(
   'in_recovery', pg_is_in_recovery(),
   'server_version', current_setting('server_version_num')::int,
   'data_directory', current_setting('data_directory'),
-  'limits', (SELECT json_object_agg(name, setting::bigint) FROM pg_settings WHERE name IN
-    ('max_connections', 'max_worker_processes', 'max_wal_senders', 'max_prepared_transactions',
-     'max_locks_per_transaction', 'max_replication_slots')),
+  'limits', (SELECT json_object_agg(name, setting::bigint) FROM pg_settings
+     WHERE name = ANY ($1::text[]) AND vartype = 'integer'),
   'wal_log_hints', current_setting('wal_log_hints') = 'on',
   'data_checksums', current_setting('data_checksums') = 'on',
   'apply_delay_ms', (SELECT setting::bigint FROM pg_settings
@@ -53,6 +52,7 @@ SELECT json_build_object(
   'longest_seconds', (SELECT max(extract(epoch FROM clock_timestamp() - xact_start))::float8
      FROM pg_stat_activity WHERE backend_type = 'client backend'),
   'prepared', (SELECT count(*) FROM pg_prepared_xacts),
+  'origins', (SELECT count(*) FROM pg_replication_origin),
   'backups', (SELECT count(*) FROM pg_stat_progress_basebackup) +
      num_nonnulls((pg_stat_file('backup_label', true)).size),
   'archive_mode', current_setting('archive_mode'),

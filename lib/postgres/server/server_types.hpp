@@ -87,6 +87,8 @@ struct server_settings {
     std::filesystem::path gate_program{};
     // Logical slots to install before a start as a standby. May be empty.
     std::function<slots_to_load()> slots{};
+    // The primary's value of origin_limit_name(); 0: not known. Call it on the event loop.
+    std::function<int()> primary_origin_limit = [] { return 0; };
     // Written to postgresql.auto.conf before each start as a standby; see also keep_settings().
     std::map<std::string, std::string> standby{};
     // The cluster setting (R52). Call it on the event loop.
@@ -146,6 +148,7 @@ struct session_parameters {
     bool data_checksums = false;
     int max_wal_senders = 0;
     int max_replication_slots = 0;
+    int origin_limit = 0;  // see origin_limit_name()
     std::string archive_mode{};
     std::string restore_command{};  // the user's
     bool gated = false;             // recovery runs it through the gate

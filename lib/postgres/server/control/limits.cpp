@@ -12,6 +12,7 @@
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/format/data_mode.hpp"
+#include "postgres/format/standby_limits.hpp"
 
 namespace repld::postgres {
 namespace {
@@ -26,8 +27,14 @@ const limit_values& defaults() {
                                     {"max_worker_processes", 8},
                                     {"max_wal_senders", 10},
                                     {"max_prepared_transactions", 0},
-                                    {"max_locks_per_transaction", 64}};
+                                    {"max_locks_per_transaction", 64},
+                                    {"max_replication_slots", 10},
+                                    {"max_active_replication_origins", 10}};
     return known;
+}
+
+std::string origin_limit_in(const fs::path& data_directory) {
+    return origin_limit_name(data_directory_version(data_directory).value_or(0));
 }
 
 limit_values defaults_in(const fs::path& data_directory) {
@@ -102,6 +109,15 @@ setting_changes raise(const std::map<std::string, limit_range>& files, const lim
     return changes;
 }
 
+limit_values required_origin_limit(const fs::path& data_directory, int primary_value) {
+    // A magic number, a ReplicationStateOnDisk for each origin, and a checksum.
+    constexpr std::uintmax_t entry_bytes = 16;
+    std::error_code failed;
+    const auto bytes = fs::file_size(data_directory / "pg_logical/replorigin_checkpoint", failed);
+    const auto stored = static_cast<std::int64_t>(failed ? 0 : bytes / entry_bytes);
+    return {{origin_limit_in(data_directory), std::max<std::int64_t>(stored, primary_value)}};
+}
+
 result<bool> has_low_limits(const fs::path& data_directory, const limit_values& wanted) {
     const auto files = limits_in_files(data_directory, {});
     if (!files) return files.error();
@@ -136,7 +152,13 @@ result<setting_changes> unneeded_overrides(const fs::path& data_directory,
     if (overrides.empty()) return overrides;
     const auto configured = limits_in_files(data_directory, overrides);
     if (!configured) return configured.error();
-    for (const auto& [name, value] : raise(*configured, required)) overrides.erase(name);
+    limit_values needed = required;
+    if (const std::string name = origin_limit_in(data_directory); overrides.contains(name)) {
+        const auto entry = read_auto_setting(data_directory, name);
+        if (!entry) return entry.error();
+        needed.try_emplace(name, number_of(entry->value_or("")).value_or(0));
+    }
+    for (const auto& [name, value] : raise(*configured, needed)) overrides.erase(name);
     return overrides;
 }
 

@@ -24,6 +24,11 @@ struct limit_range {
 [[nodiscard]] setting_changes raise(const std::map<std::string, limit_range>& files,
                                     const limit_values& wanted);
 
+// The limit on replication origins that a standby needs: the primary's (0: not known), and room for
+// the origins of its own last checkpoint. Blocks on the disk.
+[[nodiscard]] limit_values required_origin_limit(const std::filesystem::path& data_directory,
+                                                 int primary_value);
+
 // PostgreSQL does not start then, or ends while it replays. Blocks on the disk. Errors: io,
 // corrupt.
 [[nodiscard]] result<bool> has_low_limits(const std::filesystem::path& data_directory,
@@ -38,7 +43,8 @@ struct limit_range {
                                                const limit_values& wanted);
 
 // The changes to postgresql.auto.conf that take back every override whose configured value is at
-// least the `required` one. Blocks on the disk. Errors: io, corrupt.
+// least the `required` one. Origins outlive a promotion, so unless their limit is given, its
+// override stays until the configured value is as high. Blocks on the disk. Errors: io, corrupt.
 [[nodiscard]] result<setting_changes> unneeded_overrides(
     const std::filesystem::path& data_directory, const limit_values& required);
 

@@ -237,6 +237,43 @@ result<void> remove_slots(const fs::path& data, const rejected_slots& rejected,
     return write_auto_settings(data, {{"sync_replication_slots", std::nullopt}});
 }
 
+// `limits`: those of the control file, which lacks the one on origins.
+task<limit_values> with_origin_limit(server_base& server, limit_values limits) {
+    std::function<result<limit_values>()> read = [data = server.settings.data_directory,
+                                                  value = server.settings.primary_origin_limit()] {
+        return result<limit_values>(required_origin_limit(data, value));
+    };
+    const auto origins = co_await server.looking.run(std::move(read), limits_limit);
+    if (origins) limits.insert(origins->begin(), origins->end());
+    co_return limits;
+}
+
+task<result<void>> raise_and_log(server_base& server, limit_values limits) {
+    const auto raised = co_await server.disk.run(
+        async::job(raise_limits, server.settings.data_directory, std::move(limits)), limits_limit);
+    if (!raised) co_return raised.error();
+    if (!raised->empty())
+        server.note(note_level::warning,
+                    fmt::format("raised parameters in postgresql.auto.conf that must not be "
+                                "lower on a standby than on the primary: {}",
+                                *raised));
+    co_return result<void>{};
+}
+
+// An origin that does not fit ends a standby that has started well, and does so again just after
+// the next start. So the limit is raised whenever the server was not shut down cleanly.
+task<void> make_room_for_origins(server_base& server) {
+    const auto control = co_await server.looking.run(
+        async::job(stored_control_of, server.settings.data_directory), limits_limit);
+    if (!control || control->state == cluster_state_on_disk::shut_down ||
+        control->state == cluster_state_on_disk::shut_down_in_recovery)
+        co_return;
+    const limit_values none;
+    limit_values limits = co_await with_origin_limit(server, none);
+    // If this fails, the server may well run without it.
+    static_cast<void>(co_await raise_and_log(server, std::move(limits)));
+}
+
 // `standby`: the server has to replay WAL, so the limits in its control file apply.
 task<result<setting_changes>> overrides_to_drop(server_base& server, bool standby, duration limit) {
     const fs::path data = server.settings.data_directory;
@@ -245,8 +282,10 @@ task<result<setting_changes>> overrides_to_drop(server_base& server, bool standb
     if (!found || found->empty() || !standby) co_return found;
     const auto control = co_await read_control_data(server.settings.bin_directory, data, limit);
     if (!control) co_return control.error();
-    co_return co_await server.looking.run(
-        async::job(unneeded_overrides, data, control->primary_limits), limit);
+    limit_values required = control->primary_limits;
+    if (server.settings.primary_origin_limit() != 0)
+        required = co_await with_origin_limit(server, std::move(required));
+    co_return co_await server.looking.run(async::job(unneeded_overrides, data, required), limit);
 }
 
 void log_dropped(const server_base& server, const setting_changes& overrides) {
@@ -435,6 +474,7 @@ task<start_failure> server_starter::diagnose(run& current, errc code) {
     found.slots_rejected = !current.rejected.empty();
     found.slots_installed = !current.installed->empty();
     if (!control) co_return found;
+    current.control.primary_limits = co_await with_origin_limit(server_, control->primary_limits);
     const auto low = co_await server_.looking.run(
         async::job(has_low_limits, data, current.control.primary_limits), limits_limit);
     found.limits_too_low = low.value_or(false);
@@ -464,16 +504,9 @@ std::function<result<void>()> server_starter::file_edits(const run& current,
 task<result<void>> server_starter::attempt(run& current, const start_plan& plan) {
     REPLD_ASSERT(!plan.refusal && !plan.gives_up);
     REPLD_ASSERT(!plan.erase_torn_record || current.torn);
-    const fs::path data = server_.settings.data_directory;
     if (plan.raise_limits) {
-        const auto raised = co_await server_.disk.run(
-            async::job(raise_limits, data, current.control.primary_limits), limits_limit);
-        if (!raised) co_return raised.error();
-        if (!raised->empty())
-            server_.note(note_level::warning,
-                         fmt::format("raised parameters in postgresql.auto.conf that must not be "
-                                     "lower on a standby than on the primary: {}",
-                                     *raised));
+        const auto raised = co_await raise_and_log(server_, current.control.primary_limits);
+        if (!raised) co_return raised;
     }
     if (plan.drop_slots && !current.rejected.names.empty())
         server_.note(note_level::warning,
@@ -515,6 +548,7 @@ task<result<void>> server_starter::start(std::optional<upstream_target> upstream
         if (!there) co_return there;
     }
     co_await drop_limit_overrides(!facts->as_primary, limits_limit);
+    if (current.upstream) co_await make_room_for_origins(server_);
     for (;;) {
         auto started = co_await attempt(current, plan);
         if (facts->directory.crashed_primary) recovering_ = server_.last_postmaster;

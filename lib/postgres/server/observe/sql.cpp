@@ -55,6 +55,8 @@ SELECT r.rec AS in_recovery,
   current_setting('data_checksums') AS data_checksums,
   current_setting('max_wal_senders') AS max_wal_senders,
   current_setting('max_replication_slots') AS max_replication_slots,
+  coalesce(current_setting('max_active_replication_origins', true),
+    current_setting('max_replication_slots')) AS origin_limit,
   current_setting('config_file') AS config_file,
   pg_size_bytes(current_setting('wal_segment_size')) AS wal_segment_size,
   CASE WHEN extract(epoch FROM pg_postmaster_start_time())::text = $1 THEN $2
@@ -163,6 +165,7 @@ void read_settings(const row_set& rows, observation& seen) {
     read.data_checksums = rows.text(0, "data_checksums") == "on";
     read.max_wal_senders = number<int>(rows, "max_wal_senders");
     read.max_replication_slots = number<int>(rows, "max_replication_slots");
+    read.origin_limit = number<int>(rows, "origin_limit");
     seen.wal_segment_size = number<std::uint64_t>(rows, "wal_segment_size");
     // SQL has it as a signed bigint.
     seen.system_identifier =

@@ -142,9 +142,7 @@ task<void> halted_recovery::explain_pause(observation& seen, pid_t startup, boot
     }
     if (paused_.startup != startup || paused_.replay != seen.replay) {
         auto rows = co_await link_.statement_until(
-            "SELECT name, setting FROM pg_catalog.pg_settings WHERE name IN ('max_connections', "
-            "'max_worker_processes', 'max_wal_senders', 'max_prepared_transactions', "
-            "'max_locks_per_transaction')",
+            "SELECT name, setting FROM pg_catalog.pg_settings WHERE starts_with(name, 'max_')",
             deadline);
         const auto control = co_await read_control_data(
             server_.settings.bin_directory, server_.settings.data_directory, until(deadline));
