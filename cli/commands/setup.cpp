@@ -64,7 +64,8 @@ void print_change(const session& s, const json& entry, bool dry_run) {
 }
 
 std::string restart_advice(const session& s, const setup::server_facts& pg) {
-    const char* const reason = "PostgreSQL needs a restart for listen_addresses or wal_log_hints";
+    const char* const reason =
+        "PostgreSQL needs a restart for listen_addresses, wal_log_hints or max_replication_slots";
     if (pg.member)
         return fmt::format("{}. {}", reason,
                            advised(s, api::propose("cluster restart", "To apply them")));

@@ -51,8 +51,10 @@ struct server {
 // What a running server has in effect.
 struct live_settings {
     std::string listen_addresses;
-    bool rewindable = false;    // wal_log_hints or data checksums
-    std::string config_errors;  // "file:line: text" of lines that would prevent a start
+    bool rewindable = false;         // wal_log_hints or data checksums
+    std::string config_errors;       // "file:line: text" of lines that would prevent a start
+    std::int64_t max_slots = 0;      // max_replication_slots
+    std::int64_t slots_to_hold = 0;  // its slots, if each logical one were held
 };
 
 struct server_facts {

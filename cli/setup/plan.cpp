@@ -12,6 +12,7 @@
 #include "config/version_forms.hpp"
 #include "core/strings.hpp"
 #include "core/utf8.hpp"
+#include "platform/parse_number.hpp"
 #include "postgres/format/debian_cluster.hpp"
 #include "schema/hba_lines.hpp"
 
@@ -71,6 +72,23 @@ bool is_true(std::string value) {
     return value == "on" || value == "1" || value.starts_with('t') || value.starts_with('y');
 }
 
+// Holding a logical slot after a failover takes a second one (R48). Only a server with logical WAL
+// is restarted just for that. Returns whether it has to be.
+bool plan_slot_room(change& edit, const server_facts& pg, bool starts_anyway) {
+    constexpr std::int64_t slots_least = 40;
+    constexpr std::int64_t own_slots = 10;
+    const auto level = pg.settings.find("wal_level");
+    const bool logical = level != pg.settings.end() && to_lower(level->second) == "logical";
+    std::int64_t wanted = std::max(slots_least, pg.live ? pg.live->slots_to_hold + own_slots : 0);
+    const auto given = pg.settings.find("max_replication_slots");
+    if (given != pg.settings.end())
+        wanted = platform::parse_number<std::int64_t>(given->second).value_or(0);
+    else if (logical || starts_anyway)
+        edit.lines.push_back(fmt::format("max_replication_slots = {}", wanted));
+    if (!logical || !pg.running) return false;
+    return pg.live ? pg.live->max_slots < wanted : given == pg.settings.end();
+}
+
 // Adds only settings that no file has. Returns whether the running server lags behind the files.
 bool plan_settings(plan& result, const server_facts& pg, const std::string& address) {
     change edit{.action = change::kind::append,
@@ -82,7 +100,6 @@ bool plan_settings(plan& result, const server_facts& pg, const std::string& addr
         edit.lines.emplace_back("listen_addresses = '*'");
     if (settings.emplace("wal_log_hints", "on").second)
         edit.lines.emplace_back("wal_log_hints = on");
-    const bool edited = add_marked(result, std::move(edit));
 
     const bool listens = listens_on(settings["listen_addresses"], address);
     const bool hints = is_true(settings["wal_log_hints"]);
@@ -95,9 +112,12 @@ bool plan_settings(plan& result, const server_facts& pg, const std::string& addr
         result.notices.emplace_back(
             "wal_log_hints is off; without it or data checksums, a former primary is cloned "
             "instead of rewound");
-    if (!pg.live) return pg.running && edited;
-    return (listens && !listens_on(pg.live->listen_addresses, address)) ||
-           (hints && !pg.live->rewindable);
+    const bool lags = pg.live ? (listens && !listens_on(pg.live->listen_addresses, address)) ||
+                                    (hints && !pg.live->rewindable)
+                              : pg.running && !edit.lines.empty();
+    const bool lacks_slots = plan_slot_room(edit, pg, lags || !pg.running);
+    add_marked(result, std::move(edit));
+    return lags || lacks_slots;
 }
 
 // Our lines go first, and must not open a way around rules that enforce TLS.

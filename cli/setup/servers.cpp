@@ -28,6 +28,8 @@ constexpr int oldest_version = 13;
 constexpr const char* live_query = R"(
 SELECT current_setting('listen_addresses') AS listen_addresses,
        current_setting('wal_log_hints')::bool OR current_setting('data_checksums')::bool AS rewind,
+       current_setting('max_replication_slots') AS max_slots,
+       (SELECT count(*) + count(plugin) FROM pg_replication_slots) AS slots_to_hold,
        (SELECT string_agg(line, '; ') FROM (
             SELECT format('%s:%s: %s', sourcefile, sourceline, error) FROM pg_file_settings f
              WHERE error IS NOT NULL AND NOT EXISTS (
@@ -182,7 +184,8 @@ void read_live_settings(server_facts& pg, const std::optional<config::host_confi
         return;
     }
     pg.live = live_settings{rows->text(0, "listen_addresses"), rows->flag(0, "rewind"),
-                            rows->text(0, "errors")};
+                            rows->text(0, "errors"), rows->number(0, "max_slots").value_or(0),
+                            rows->number(0, "slots_to_hold").value_or(0)};
 }
 
 bool starts_at_boot(const server& which) {
