@@ -116,13 +116,22 @@ struct slot_status {
     }
 };
 
-// A logical consumer may have read WAL that a failover discarded.
+// A logical consumer may have read WAL that a failover discarded, or has lost its slot in it.
 struct slot_risk {
     lsn fork{};
     bool held = false;  // the consumer is locked out
+    // No placeholder has the slot's name yet. A session of repld's occupies the slot meanwhile.
+    bool in_place = false;
+    bool no_copy = false;   // a slot with the held name would be somebody else's
+    bool lost = false;      // the failover has lost the slot
+    bool failover = false;  // that property has to be restored at the release
+    lsn starts{};           // where the slot starts, if its consumer may be before that
     bool operator==(const slot_risk&) const = default;
 
-    void fields(auto& field) { API_FIELDS(fork, held); }
+    void fields(auto& field) {
+        API_FIELDS(fork, held);
+        API_FIELDS_IF_SET(in_place, no_copy, lost, failover, starts);
+    }
 };
 using slot_risks = std::map<std::string, slot_risk>;  // by slot, until they are acknowledged
 
@@ -176,10 +185,11 @@ struct sync_slots_response {
     bool idle = false;                    // it needs no report while the primary has no slots
     std::int64_t clock_ms = 0;            // its monotonic clock
     std::set<std::string> not_dropped{};  // dropped slots of which it still has a copy
+    std::set<std::string> lost{};         // logical slots that the primary has never heard of
 
     void fields(auto& field) {
-        API_FIELDS_IF_SET(copies, failure, wants_files, wants_snapshot, idle, clock_ms,
-                          not_dropped);
+        API_FIELDS_IF_SET(copies, failure, wants_files, wants_snapshot, idle, clock_ms, not_dropped,
+                          lost);
     }
 };
 
@@ -194,6 +204,7 @@ struct sync_slots_request {
     std::set<std::string> lost{};     // in the failover to this primary
     std::set<std::string> dropped{};  // or invalidated, on this primary or an earlier one
     std::set<std::string> invalid{};  // those of `dropped` that still exist
+    std::set<std::string> invalid_logical{};
     std::map<std::string, std::uint64_t> mappings{};  // as server_slots::mappings
     // The catalog_xmin of the physical slot that carries the receiver's feedback; 0: none.
     std::uint32_t held_xmin = 0;
@@ -209,7 +220,7 @@ struct sync_slots_request {
         field.required("slots", slots);
         API_FIELDS(wal_end);
         API_FIELDS_IF_SET(lost, dropped, invalid, mappings, held_xmin, synchronized,
-                          synchronized_until_ms, files, urgent, at_risk);
+                          synchronized_until_ms, files, urgent, at_risk, invalid_logical);
     }
 };
 

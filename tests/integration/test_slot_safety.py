@@ -32,14 +32,14 @@ from pg_walfile_name(pg_current_wal_insert_lsn()) file"""
 
 
 class PromptConsumer(OffsetConsumer):
-    """Reconnects as soon as the new primary has copied its slot. One that is faster still has to be resynchronized."""
+    """Reconnects as soon as the new primary has copied its slot, and so races with the swap."""
     first_server, admitted = None, False
 
     def _read(self, link):
         server, cursor = link.info.dsn_parameters["host"], link.cursor()
         self.first_server = self.first_server or server
         if server != self.first_server and not self.admitted:
-            cursor.execute("select from pg_replication_slots where slot_name ~ '^repld_seed_0|_held$' and confirmed_flush_lsn is not null")
+            cursor.execute("select from pg_replication_slots where slot_name ~ '_held$' and confirmed_flush_lsn is not null")
             self.admitted = cursor.rowcount > 0
         else:
             super()._read(link)

@@ -64,9 +64,10 @@ std::string risk_notes(const api::slots_response& answer) {
     std::string text;
     for (const auto& [name, risk] : answer.at_risk)
         text += fmt::format(
-            "\nThe consumer of \"{}\" may be ahead and skip changes{}; see \"replctl cluster "
+            "\nThe consumer of \"{}\" {}{}; see \"replctl cluster "
             "show\".\n",
-            printable(name), risk.held ? ", and is locked out" : "");
+            printable(name), risk.lost ? "has lost its slot" : "may be ahead and skip changes",
+            risk.held ? ", and is locked out" : "");
     return text;
 }
 

@@ -119,6 +119,9 @@ private:
                 !plan_.record.owns(slot.name) && !is_known(slot.name))
                 plan_.record.made_here.insert(slot.name);
         plan_.record.expected = expected_slots(in_.primary);
+        plan_.record.logical = in_.primary.invalid_logical;
+        for (const slot_info& slot : in_.primary.slots)
+            if (slot.is_logical() && !slot.excluded) plan_.record.logical.insert(slot.name);
     }
 
     // One slot that is not synchronized stops the sync worker for all (synchronize_one_slot() in
@@ -398,6 +401,10 @@ private:
         if (slot.synced || !plan_.record.owns(slot.name)) return;
         const slot_info* original = find_slot(in_.primary.slots, slot.name);
         if (original != nullptr && is_managed(*original)) return;
+        // The placeholder of a lost slot. The next promotion makes it again.
+        if (original == nullptr && !slot.is_logical() && !slot.restart.valid() &&
+            in_.primary.at_risk.contains(slot.name))
+            return drop(slot);
         const bool managed = in_.enabled && original == nullptr;
         // If the primary has lost the slot, this one is the consumer's only way back.
         const bool last_instance =
@@ -477,10 +484,6 @@ slot_names expected_slots(const api::sync_slots_request& report) {
 
 std::string seed_name(const slot_info& slot) {
     return fmt::format("{}{}", seed_prefix, slot.database_oid);
-}
-
-std::string early_copy_name(std::size_t index) {
-    return fmt::format("{}0{}", seed_prefix, index);  // no OID begins with 0
 }
 
 bool is_helper_slot(std::string_view name) {

@@ -50,6 +50,7 @@ struct slot_record {
     bool sets_parameters = false;
     api::slot_risks at_risk{};  // a standby has those of its primary
     slot_names made_here{};     // by a user, while this node was a standby
+    slot_names logical{};       // the primary's logical slots, without the excluded ones
     bool operator==(const slot_record&) const = default;
 
     [[nodiscard]] bool owns(const std::string& name) const {
@@ -58,7 +59,7 @@ struct slot_record {
     void fields(auto& field) {
         field.required("version", version);
         API_FIELDS(copies, left, expected, lost, dropped, sets_parameters);
-        API_FIELDS_IF_SET(at_risk, made_here);
+        API_FIELDS_IF_SET(at_risk, made_here, logical);
     }
 };
 
@@ -140,9 +141,6 @@ struct copy_plan {
 [[nodiscard]] slot_names expected_slots(const api::sync_slots_request& report);
 // A private logical slot in the database of `slot`, from which copies are made.
 [[nodiscard]] std::string seed_name(const slot_info& slot);
-// A helper slot that saves the position of the slot with this index before its consumer can move
-// it.
-[[nodiscard]] std::string early_copy_name(std::size_t index);
 // A seed, or the slot that keeps the WAL for staged copies.
 [[nodiscard]] bool is_helper_slot(std::string_view name);
 // Where a slot's position is kept while its consumer is locked out.

@@ -127,6 +127,20 @@ task<result<void>> clear_feedback(const host_service& host, std::string slot, ls
                                                       slot_statement_limit);
 }
 
+task<result<void>> run_detached(const host_service& host, std::string application_name,
+                                std::string sql) {
+    const std::string any_database;
+    const auto opened = co_await open_local(host, any_database, false);
+    if (!opened) co_return opened.error();
+    std::string settings = "SET client_min_messages = error; SET application_name = " +
+                           quote_literal(application_name);
+    if ((*opened)->server_version() >= 140000)
+        settings += "; SET client_connection_check_interval = 0";
+    const auto set = co_await (*opened)->query_simple(std::move(settings), slot_statement_limit);
+    if (!set) co_return set.error();
+    co_return co_await (*opened)->send_and_close(std::move(sql), slot_statement_limit);
+}
+
 // In a new session, because a library stays loaded.
 task<result<bool>> loads_plugin(const host_service& host, std::string plugin) {
     const std::string any_database;

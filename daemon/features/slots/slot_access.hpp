@@ -43,6 +43,9 @@ private:
 
 // Removes the xmin that its last user left in a physical slot. `position`: the end of the WAL.
 task<result<void>> clear_feedback(const host_service& host, std::string slot, lsn position);
+// Starts a statement in a session that outlives this daemon. It must send nothing back.
+task<result<void>> run_detached(const host_service& host, std::string application_name,
+                                std::string sql);
 // Whether the local server would decode with this output plugin.
 task<result<bool>> loads_plugin(const host_service& host, std::string plugin);
 

@@ -209,7 +209,9 @@ task<result<api::sync_slots_response>> slot_follower::sync(api::sync_slots_reque
         copies_.report.reset();
         session_.close();
     }
-    co_return response();
+    api::sync_slots_response answer = response();
+    answer.lost = std::exchange(newly_lost_, {});
+    co_return answer;
 }
 
 copy_plan slot_follower::plan_for(const api::sync_slots_request& report,
@@ -280,8 +282,12 @@ task<void> slot_follower::follow(api::sync_slots_request report) {
         copies_.evidence.guarded = copies_.plan.guarded;
         for (const std::string& name : copies_.plan.current) copies_.current_at[name] = planned_at_;
         std::vector<slot_outcome> lost;
-        for (const std::string& name : copies_.plan.newly_lost)
+        for (const std::string& name : copies_.plan.newly_lost) {
             lost.push_back({name, slot_outcome::kind::lost});
+            const slot_info* const slot = find_slot(local->slots, name);
+            if ((slot != nullptr && slot->is_logical()) || store_.record().logical.contains(name))
+                newly_lost_.insert(name);
+        }
         if (!lost.empty()) events_.record(failover_event(lost));
         const bool recorded = co_await store_.save(copies_.plan.record);
         if (!recorded) break;

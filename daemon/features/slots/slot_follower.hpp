@@ -74,6 +74,7 @@ private:
     pid_t evidence_postmaster_ = 0;
     std::map<std::string, std::string> failures_;  // by slot
     slot_names seeding_;                           // seeds that are being created
+    slot_names newly_lost_;                        // logical slots, until the next response
     struct last_advance {
         lsn to{};
         unsigned times = 0;

@@ -82,14 +82,21 @@ slot_outcome judge_slot(const std::string& name, const slot_info* copy, bool our
     if (slot->position() > facts.fork.end)
         return {name, outcome_kind::ahead, slot->position().value - facts.fork.end.value,
                 ours && copy->is_logical(), copy->is_logical()};
+    // The slot on this node would skip what the consumer has not read yet.
     if (const auto state = facts.states.find(name);
-        ours && copy->is_logical() && copy->confirmed > slot->confirmed &&
-        state != facts.states.end() && state->second == copy_state::name_conflict)
-        return {name, outcome_kind::unverified, 0, false, true};
+        copy->is_logical() && copy->confirmed > slot->confirmed && state != facts.states.end() &&
+        (state->second == copy_state::name_conflict ||
+         state->second == copy_state::waiting_for_consumer))
+        return {name, outcome_kind::unverified, 0, false, true, copy->confirmed, slot->failover};
     const bool behind = consumer_is_behind(*slot, *facts.report, facts);
     const outcome_kind if_verified = behind ? outcome_kind::intact : outcome_kind::unknown_position;
-    return {name, copy_is_verified(*copy, ours, facts) ? if_verified : outcome_kind::unverified, 0,
-            false, !behind && copy->is_logical()};
+    return {name,
+            copy_is_verified(*copy, ours, facts) ? if_verified : outcome_kind::unverified,
+            0,
+            false,
+            !behind && copy->is_logical(),
+            lsn{},
+            slot->failover};
 }
 
 note failover_event(const std::vector<slot_outcome>& outcomes) {

@@ -40,7 +40,9 @@ struct slot_outcome {
     kind is = kind::lost;
     std::uint64_t ahead_bytes = 0;
     bool drop = false;      // it would skip changes, or is invalid
-    bool may_skip = false;  // a logical consumer may be ahead
+    bool may_skip = false;  // a logical consumer may be ahead, or before `starts`
+    lsn starts{};
+    bool failover = false;  // the original had that property
 };
 
 // `copy`: the slot on the new primary; null: there is none. `ours`: repld or the sync worker has

@@ -5,7 +5,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "features/slots/slot_hold.hpp"
+#include "features/slots/hold_plan.hpp"
+#include "features/slots/slot_sentry.hpp"
 #include "node/limits.hpp"
 #include "postgres/server/server_controller.hpp"
 #include "postgres/server/server_files.hpp"
@@ -38,11 +39,6 @@ SELECT CASE
   ELSE '' END
 FROM pg_control_checkpoint())";
 
-// Argument: the slot's name as a literal.
-constexpr const char* placeholder_sql =
-    "SELECT pg_create_physical_replication_slot({0}) WHERE NOT EXISTS (SELECT FROM "
-    "pg_replication_slots WHERE slot_name = {0})";
-
 // With restore_command, recovery may still reach the consumer's position.
 constexpr const char* drop_overtaken_sql = R"(
 SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots
@@ -69,11 +65,6 @@ task<std::optional<wal_position>> final_wal_end(server_service& server) {
 bool is_same_segment(lsn a, lsn b, const postgres::observation& seen) {
     return seen.wal_segment_size != 0 &&
            a.value / seen.wal_segment_size == b.value / seen.wal_segment_size;
-}
-
-// A copy would lose these properties.
-bool can_be_held(const slot_info& slot) {
-    return !slot.two_phase && !slot.failover;
 }
 
 // See promotion_facts::unserved_before.
@@ -208,8 +199,17 @@ task<void> slot_promotion::expect_left_slots() {
 task<result<void>> slot_promotion::prepare_promotion(postgres::server_controller& server) {
     former_.reset();
     received_ = {};
+    absent_.clear();
     if (!copies_.report) co_await expect_left_slots();
-    if (!copies_.report || copies_.report->slots.empty()) co_return result<void>{};
+    if (copies_.report && !copies_.report->slots.empty()) {
+        const auto prepared = co_await prepare_copies(server);
+        if (!prepared) co_return prepared;
+    }
+    co_await shut_out_consumers();
+    co_return result<void>{};
+}
+
+task<result<void>> slot_promotion::prepare_copies(postgres::server_controller& server) {
     // A node that was elected since may have served the consumers without sending a report.
     const bool is_last_report =
         std::ranges::none_of(cluster_.state()->timelines, [this](const timeline_entry& each) {
@@ -231,7 +231,6 @@ task<result<void>> slot_promotion::prepare_promotion(postgres::server_controller
         if (!loaded) co_return loaded;
     }
     if (position) co_await drop_overtaken_copies(position->end);
-    if (position) start_early_copies(*position);
     co_return result<void>{};
 }
 
@@ -241,28 +240,26 @@ promotion_facts slot_promotion::facts_at(wal_position fork, int version) const {
             version};
 }
 
-void slot_promotion::start_early_copies(wal_position end) {
-    early_copies_.clear();
-    if (!copies_.report || !cluster_.state()->settings.slot_hold) return;
-    const promotion_facts facts = facts_at(end, server_->last().server_version);
-    std::map<std::string, std::map<std::string, std::string>> by_database;
-    for (const slot_info& slot : copies_.report->slots) {
-        const slot_outcome outcome = judge_slot(slot.name, &slot, true, facts);
-        if (!outcome.may_skip || outcome.drop || !can_be_held(slot) ||
-            !store_.record().copies.contains(slot.name))
-            continue;
-        const std::string name = early_copy_name(early_copies_.size());
-        early_copies_[slot.name] = by_database[slot.database][slot.name] = name;
+// A consumer that connects first would skip changes, or create a missing slot at the present.
+task<void> slot_promotion::shut_out_consumers() {
+    const slot_record record = store_.record();
+    slot_names names = still_held(record);
+    // A primary that is promoted again has its own slots.
+    const bool judges = (copies_.report || !record.expected.empty()) && !record.logical.empty() &&
+                        cluster_.state()->settings.slot_hold;
+    if (!judges && names.empty()) co_return;
+    slot_session session(host_);
+    const auto local = co_await session.read();
+    if (!local) co_return;
+    const wal_position end = server_->last().core.position.value_or(wal_position{});
+    promotion_facts facts = facts_at(end, local->version);
+    for (const std::string& name : record.logical) {
+        if (!judges || is_held_copy(record, name)) continue;
+        const slot_info* const copy = find_slot(local->slots, name);
+        if (copy == nullptr || copy->temporary || !copy->is_logical()) absent_.insert(name);
+        if (absent_.contains(name) || outcome_of(name, *local, facts).may_skip) names.insert(name);
     }
-    for (auto& [database, names] : by_database) host_.spawn(copy_early(database, std::move(names)));
-}
-
-task<void> slot_promotion::copy_early(std::string database,
-                                      std::map<std::string, std::string> names) {
-    ++copying_;
-    co_await copy_at_promotion(node_, std::move(database), std::move(names));
-    --copying_;
-    cluster_.changes.notify();
+    if (!names.empty()) co_await holder_.prepare(session, *local, std::move(names));
 }
 
 // A consumer that is ahead could use its slot, and skip changes, before finish_promotion() runs.
@@ -279,8 +276,6 @@ task<void> slot_promotion::drop_overtaken_copies(lsn wal_end) {
             continue;
         std::string sql = fmt::format(drop_overtaken_sql, postgres::quote_literal(slot.name),
                                       to_string(slot.confirmed));
-        if (cluster_.state()->settings.slot_hold)
-            sql += ";" + fmt::format(placeholder_sql, postgres::quote_literal(slot.name));
         // If this fails, finish_promotion() drops it.
         static_cast<void>(co_await session.query(std::move(sql), any_database, left));
     }
@@ -348,23 +343,36 @@ task<void> slot_promotion::complete_copies(slot_session& session, server_slots l
         const slot_info* copy = find_slot(local.slots, slot.name);
         const slot_info* source = find_source(local, store_.record(), slot);
         // Only a seed: a consumer may be advancing any other slot by now.
-        if (copy == nullptr && source != nullptr && is_helper_slot(source->name) &&
-            !slot.two_phase) {
-            slot_action step{
-                slot_action::kind::copy, slot.name, slot.database, source->name, slot.plugin,
-                slot.confirmed};
-            auto done = co_await session.run(step, false, slot_action_limit);
+        const bool is_missing =
+            copy == nullptr || (!copy->is_logical() && absent_.contains(slot.name));
+        if (is_missing && source != nullptr && is_helper_slot(source->name) && !slot.two_phase) {
+            std::string sql = fmt::format(
+                "SELECT pg_copy_logical_replication_slot({}, {}, false, {})",
+                postgres::quote_literal(source->name), postgres::quote_literal(slot.name),
+                postgres::quote_literal(slot.plugin));
+            auto done = co_await replace_slot(session, slot.name, std::move(sql), slot.database);
             if (!done) continue;
+            absent_.erase(slot.name);
             slot_record record = store_.record();
             record.copies.insert(slot.name);
             co_await store_.save(std::move(record));
-            step.what = slot_action::kind::advance;
+            const slot_action step{.what = slot_action::kind::advance,
+                                   .slot = slot.name,
+                                   .database = slot.database,
+                                   .to = slot.confirmed};
             done = co_await session.run(step, false, slot_action_limit);
             if (done) facts.readable.insert(slot.name);
-        } else if (copy == nullptr || copy->failover || !store_.record().owns(slot.name)) {
+        } else if (copy == nullptr || absent_.contains(slot.name) || copy->failover ||
+                   !store_.record().owns(slot.name)) {
             continue;
         }
         if (!slot.failover) continue;
+        // One that is held gets it at its release.
+        if (!is_missing && cluster_.state()->settings.slot_hold &&
+            (outcome_of(slot.name, local, facts).may_skip ||
+             still_held(store_.record()).contains(slot.name)))
+            continue;
+        static_cast<void>(co_await vacate_slot(session, slot.name));
         const auto enabled = co_await session.enable_failover(slot);
         if (!enabled)
             events_.log.warning(fmt::format(R"(could not set failover = true for slot "{}": {})",
@@ -414,47 +422,66 @@ task<void> slot_promotion::leave_fork_segment() {
     static_cast<void>(co_await session.query(sql, any_database, look_limit));
 }
 
-task<void> slot_promotion::record_risk(slot_session& session, const server_slots& local,
-                                       slot_outcome outcome, lsn fork, bool may_hold) {
-    const std::string& name = outcome.slot;
+slot_outcome slot_promotion::outcome_of(const std::string& name, const server_slots& local,
+                                        promotion_facts& facts) const {
+    const slot_record& record = store_.record();
+    const slot_info* copy = find_slot(local.slots, name);
+    const bool ours = cluster_.state()->settings.slot_failover &&
+                      (record.owns(name) || (copy != nullptr && copy->synced));
+    // That is a placeholder, or a slot that the consumer has just created.
+    if (absent_.contains(name) ||
+        (copy != nullptr && !copy->is_logical() && record.logical.contains(name)))
+        copy = nullptr;
+    // drop_overtaken_copies() has dropped it already.
+    const slot_info* original = facts.report ? find_slot(facts.report->slots, name) : nullptr;
+    if (copy == nullptr && ours && original != nullptr && original->confirmed > facts.fork.end)
+        copy = original;
+    if (copy != nullptr && original != nullptr && copy->is_logical() &&
+        !has_mappings(*facts.report, local, *original, *copy))
+        facts.states[name] = copy_state::waiting_for_consumer;
+    return judge_slot(name, copy, ours, facts);
+}
+
+// Judges each slot, locks out the consumers that may skip changes, and reports that.
+task<void> slot_promotion::hand_over(slot_session& session, server_slots local,
+                                     promotion_facts facts, lsn fork) {
     slot_record record = store_.record();
-    bool name_is_free = find_slot(local.slots, held_name(name)) == nullptr;
-    for (const auto& [other, risk] : record.at_risk) {
-        // Nobody reads a slot that was held at an earlier failover.
-        if (risk.held && held_name(other) == name) co_return;
-        if (risk.held && held_name(other) == held_name(name)) name_is_free = other == name;
+    for (const std::string& name : still_held(record)) {
+        api::slot_risk& risk = record.at_risk[name];
+        risk.in_place = true;
+        // This node has kept the slot that an earlier failover had lost.
+        const slot_info* const slot = find_slot(local.slots, name);
+        if (slot != nullptr && slot->is_logical() && !record.logical.contains(name))
+            risk.lost = false;
     }
-    const slot_info* const slot = find_slot(local.slots, name);
-    const bool is_logical = slot != nullptr && slot->is_logical();
-    const bool is_gone = outcome.is == slot_outcome::kind::ahead;
-    const bool holds = may_hold && name_is_free && (is_gone || (is_logical && can_be_held(*slot)));
-    api::slot_risk& risk = record.at_risk.try_emplace(name, api::slot_risk{fork}).first->second;
-    risk.held = risk.held || holds;
-    // If this node is replaced before its next survey, it still has to drop these slots.
-    if (holds) record.left.insert(name);
-    if (holds && !is_gone) record.left.insert(held_name(name));
-    const bool saved = co_await store_.save(std::move(record));
-    if (!saved || !holds) co_return;
-    result<bool> kept = false;
-    if (!is_gone) {
-        const auto early = early_copies_.find(name);
-        const slot_info* const copy =
-            early == early_copies_.end() ? nullptr : find_slot(local.slots, early->second);
-        const std::string source = copy != nullptr && copy->confirmed.valid() ? copy->name : name;
-        kept = co_await save_position(session, *slot, source, fork);
+    std::vector<slot_outcome> outcomes;
+    for (const std::string& name :
+         copies_.report ? expected_slots(*copies_.report) : record.expected) {
+        outcomes.push_back(outcome_of(name, local, facts));
+        // The publisher tells the standbys when a slot in `left` has gone.
+        (outcomes.back().is == slot_outcome::kind::lost ? record.lost : record.left).insert(name);
+        record.dropped.erase(name);  // of an earlier slot with this name
     }
-    result<void> locked;
-    if (kept)
-        locked = co_await lock_out(session, name);
-    else
-        locked = kept.error();
-    if (!locked)
-        events_.log.warning(fmt::format(R"(could not lock out the consumer of slot "{}": {})", name,
-                                        locked.error().message));
-    if (kept) co_return;
-    record = store_.record();
-    record.at_risk[name].held = false;
+    if (facts.report)
+        for (const std::string& name : facts.report->invalid)
+            outcomes.push_back({name, slot_outcome::kind::lost});
+    for (const slot_outcome& outcome : outcomes)
+        if (outcome.may_skip || record.logical.contains(outcome.slot))
+            add_risk(record, outcome, fork, cluster_.state()->settings.slot_hold);
+    const slot_names held = still_held(record);
     co_await store_.save(std::move(record));
+    for (slot_outcome& outcome : outcomes) {
+        if (!outcome.drop) continue;
+        const slot_info* const slot = find_slot(local.slots, outcome.slot);
+        result<void> dropped;
+        if (!held.contains(outcome.slot))
+            dropped = co_await session.drop_in_use(outcome.slot);
+        else if (slot != nullptr && slot->is_logical())
+            dropped = co_await lock_out(session, outcome.slot);
+        outcome.drop = dropped.has_value();
+    }
+    co_await holder_.enforce();
+    if (!outcomes.empty()) events_.record(failover_event(outcomes));
 }
 
 // A primary that is promoted again after a crash has its own slots, and no copies to judge. But the
@@ -496,9 +523,6 @@ task<void> slot_promotion::finish_promotion() {
     const bool loaded = co_await store_.load();
     if (!loaded) co_return;
     if (store_.record().expected.empty() && !copies_.report) co_return judge_own_slots();
-    // An unfinished copy has no position yet, and would be passed over.
-    const auto copied = [this] { return copying_ == 0; };
-    co_await cluster_.changes.until(copied, platform::boot_now() + look_limit);
     slot_session session(host_);
     auto local = co_await session.read();
     const timeline_id timeline = server_->last().timeline;
@@ -507,7 +531,6 @@ task<void> slot_promotion::finish_promotion() {
         co_return;
     const timeline_id parent = state->timelines.back().parent;
     const bool enabled = state->settings.slot_failover;
-    const bool holds = state->settings.slot_hold;
     const lsn recorded_fork = state->timelines.back().fork;
     const lsn earlier_fork = unserved_before(*state, server_->last());
     const auto fork =
@@ -522,59 +545,23 @@ task<void> slot_promotion::finish_promotion() {
         (received_ > facts.fork.end &&
          !is_same_segment(received_, facts.fork.end, server_->last()));
     if (!fork) facts.report.reset();  // no position can be compared
-    slot_names names = store_.record().expected;
-    if (copies_.report) names = expected_slots(*copies_.report);
     const auto is_settled = [&](const slot_info& slot) {
         const slot_info* copy = find_slot(local->slots, slot.name);
-        return copy != nullptr && copy->failover == slot.failover;
+        return copy != nullptr && copy->failover == slot.failover && !absent_.contains(slot.name);
     };
     if (enabled && copies_.report && !std::ranges::all_of(copies_.report->slots, is_settled)) {
         co_await complete_copies(session, *local, facts);
         local = co_await session.read();
         if (!local) co_return;
     }
-    std::vector<slot_outcome> outcomes;
-    slot_record record = store_.record();
-    for (const std::string& name : names) {
-        const slot_info* copy = find_slot(local->slots, name);
-        const bool ours = enabled && (record.owns(name) || (copy != nullptr && copy->synced));
-        // drop_overtaken_copies() has dropped it already.
-        const slot_info* original = facts.report ? find_slot(facts.report->slots, name) : nullptr;
-        if ((copy == nullptr || !copy->is_logical()) && ours && original != nullptr &&
-            original->confirmed > facts.fork.end)
-            copy = original;
-        if (copy != nullptr && original != nullptr && copy->is_logical() &&
-            !has_mappings(*facts.report, *local, *original, *copy))
-            facts.states[name] = copy_state::waiting_for_consumer;
-        slot_outcome outcome = judge_slot(name, copy, ours, facts);
-        // The publisher tells the standbys when a slot in `left` has gone.
-        (outcome.is == slot_outcome::kind::lost ? record.lost : record.left).insert(name);
-        record.dropped.erase(name);  // of an earlier slot with this name
-        if (outcome.may_skip) {
-            co_await record_risk(session, *local, outcome, fork.value_or(recorded_fork),
-                                 holds && ours);
-            record.at_risk = store_.record().at_risk;
-            record.left.insert(store_.record().left.begin(), store_.record().left.end());
-        }
-        const bool is_replaced =
-            outcome.may_skip && record.at_risk.contains(name) && record.at_risk.at(name).held;
-        if (outcome.drop && !is_replaced) {
-            const auto dropped = co_await session.drop_in_use(name);
-            outcome.drop = dropped.has_value();
-        }
-        outcomes.push_back(std::move(outcome));
-    }
-    if (facts.report)
-        for (const std::string& name : facts.report->invalid)
-            outcomes.push_back({name, slot_outcome::kind::lost});
-    if (!outcomes.empty()) events_.record(failover_event(outcomes));
+    co_await hand_over(session, *local, std::move(facts), fork.value_or(recorded_fork));
     if (enabled) co_await drop_obsolete_copies(session, *local);
-    if (!record.at_risk.empty()) co_await server_->observe();  // the warning depends on the slots
     judged_timeline_ = timeline;
     former_.reset();
-    early_copies_.clear();
+    absent_.clear();
     was_synchronized_ = false;
     follower_.forget();
+    slot_record record = store_.record();
     record.expected.clear();
     co_await store_.save(std::move(record));
 }

@@ -4,21 +4,23 @@
 #include <functional>
 
 #include "features/slots/slot_follower.hpp"
+#include "features/slots/slot_hold.hpp"
 #include "features/slots/slot_outcome.hpp"
 
 namespace repld {
 
 class slot_promotion {
 public:
-    slot_promotion(const node_services& services, slot_store& store, slot_follower& follower)
-        : node_(services),
-          cluster_(services.cluster),
+    slot_promotion(const node_services& services, slot_store& store, slot_follower& follower,
+                   slot_holder& holder)
+        : cluster_(services.cluster),
           peers_(services.peers),
           events_(services.events),
           host_(services.host),
           server_(services.server),
           store_(store),
           follower_(follower),
+          holder_(holder),
           copies_(follower.copies()) {}
     void add_commands(command_table& table);
 
@@ -40,6 +42,7 @@ private:
 
     task<void> ask_former_primary();
     task<void> expect_left_slots();
+    task<result<void>> prepare_copies(postgres::server_controller& server);
     std::string restart_risk(const result<std::string>& answer);
     task<void> stage_own_mappings();
     task<result<void>> load_before_promotion(postgres::server_controller& server);
@@ -49,12 +52,12 @@ private:
     [[nodiscard]] promotion_facts facts_at(wal_position fork, int version) const;
     task<void> drop_obsolete_copies(slot_session& session, const server_slots& local);
     void judge_own_slots();
-    void start_early_copies(wal_position end);
-    task<void> copy_early(std::string database, std::map<std::string, std::string> names);
-    task<void> record_risk(slot_session& session, const server_slots& local, slot_outcome outcome,
-                           lsn fork, bool may_hold);
+    task<void> shut_out_consumers();
+    [[nodiscard]] slot_outcome outcome_of(const std::string& name, const server_slots& local,
+                                          promotion_facts& facts) const;
+    task<void> hand_over(slot_session& session, server_slots local, promotion_facts facts,
+                         lsn fork);
 
-    node_services node_;
     cluster_service& cluster_;
     peer_service& peers_;
     event_service& events_;
@@ -62,14 +65,14 @@ private:
     server_service* server_;
     slot_store& store_;
     slot_follower& follower_;
+    slot_holder& holder_;
     standby_copies& copies_;
 
     std::optional<api::final_slots_response> former_;
     bool was_synchronized_ = false;
     lsn received_{};  // before the promotion; beyond the fork if the last record was torn
     timeline_id judged_timeline_ = 0;
-    std::map<std::string, std::string> early_copies_;  // by slot
-    int copying_ = 0;                                  // databases whose early copies are under way
+    slot_names absent_;  // logical slots of which it had no copy before the promotion
 };
 
 }  // namespace repld

@@ -8,6 +8,7 @@
 #include "async/delay.hpp"
 #include "core/units.hpp"
 #include "core/upstream.hpp"
+#include "features/slots/hold_plan.hpp"
 #include "features/slots/slot_reports.hpp"
 #include "node/limits.hpp"
 #include "policy/advice.hpp"
@@ -188,16 +189,25 @@ task<bool> slot_publisher::survey() {
     slot_record record = store_.record();
     std::map<std::string, boot_time> first_seen;
     slot_names names;
+    record.logical.clear();
     for (slot_info slot : local_.slots) {
         const bool is_being_created = slot.is_logical() && !slot.confirmed.valid();
         if (!is_foreign_slot(slot.name) || slot.temporary || is_being_created) continue;
         names.insert(slot.name);
+        const auto risk = record.at_risk.find(slot.name);
+        // A copy of its placeholder would replace the slot on a node that still has it.
+        if (risk != record.at_risk.end() && risk->second.lost && !slot.is_logical()) {
+            record.lost.insert(slot.name);
+            continue;
+        }
+        if (risk != record.at_risk.end() && risk->second.in_place) slot.active = false;
         record.lost.erase(slot.name);
         if (first_seen_.contains(slot.name))
             first_seen[slot.name] = first_seen_.at(slot.name);
         else
             first_seen[slot.name] = record.owns(slot.name) ? boot_time{} : platform::boot_now();
         slot.excluded = is_excluded(cluster_.state()->settings.slot_exclude, slot.name);
+        if (slot.is_logical() && !slot.excluded) record.logical.insert(slot.name);
         slots_.push_back(std::move(slot));
     }
     first_seen_ = std::move(first_seen);
@@ -311,6 +321,7 @@ api::sync_slots_request slot_publisher::report_for(node_id id, bool urgent) cons
         if (!slot.invalid) report.slots.push_back(slot);
         if (!slot.invalid || slot.excluded) continue;
         report.invalid.insert(slot.name);
+        if (slot.is_logical()) report.invalid_logical.insert(slot.name);
         report.dropped.insert(slot.name);
     }
     if (synchronized_until_ms_.contains(id))
@@ -345,6 +356,16 @@ task<void> slot_publisher::send(node_id id, api::sync_slots_request request) {
     if (answer && !answer->wants_files.empty()) {
         const bool attached = co_await attach_files(request, answer->wants_files);
         if (attached) answer = co_await peers_.call(id, request);
+    }
+    if (answer && !answer->lost.empty() && cluster_.leads()) {
+        const cluster_state& state = *cluster_.state();
+        slot_record record = store_.record();
+        for (const std::string& name : answer->lost)
+            if (!record.left.contains(name) && !record.at_risk.contains(name))
+                add_risk(record, {name, slot_outcome::kind::lost},
+                         state.timelines.empty() ? lsn{} : state.timelines.back().fork,
+                         state.settings.slot_hold);
+        co_await store_.save(std::move(record));
     }
     if (term != term_) co_return;
     standby& peer = standbys_[id];
@@ -395,7 +416,7 @@ std::vector<api::slot_status> slot_publisher::status() const {
                 describe_copy(m.name, state_of(m.id, slot),
                               peer == standbys_.end() ? "" : peer->second.answer.failure));
             for (const auto& [name, risk] : store_.record().at_risk)
-                if (risk.held && held_name(name) == slot.name)
+                if (risk.held && (risk.in_place ? name : held_name(name)) == slot.name)
                     describe_held_copy(one.standbys.back(), name);
             if (one.standbys.back().action)
                 add_advice(one.standbys.back(), snapshot_of(cluster_, peers_));

@@ -6,6 +6,7 @@
 #include <charconv>
 
 #include "async/delay.hpp"
+#include "features/slots/slot_sentry.hpp"
 #include "features/slots/stranded_receivers.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/rewind/rewind_slot.hpp"
@@ -84,14 +85,14 @@ slot_keeper::slot_keeper(const node_services& services)
       server_(services.server),
       store_(services),
       follower_(services, store_),
-      promotion_(services, store_, follower_),
+      holder_(services, store_),
+      promotion_(services, store_, follower_, holder_),
       publisher_(services, store_),
-      limits_(services, store_, follower_.copies()),
-      acknowledger_(services, store_) {}
+      limits_(services, store_, follower_.copies()) {}
 
 void slot_keeper::add_commands(command_table& table) {
     publisher_.add_commands(table);
-    acknowledger_.add_commands(table);
+    holder_.add_commands(table);
     if (server_ == nullptr) return;
     follower_.add_commands(table);
     promotion_.add_commands(table);
@@ -101,7 +102,7 @@ task<void> slot_keeper::follow_role() {
     // A start needs to know the copies, also while there is no primary.
     if (cluster_.is_member()) co_await store_.load();
     if (!cluster_.leads()) publisher_.reset();
-    acknowledger_.warn();
+    holder_.warn();
 }
 
 // A standby keeps its copies up to date when the primary's reports arrive, not here.
@@ -114,8 +115,10 @@ task<void> slot_keeper::run_failover() {
     };
     co_await follow_role();
     if (is_serving()) co_await promotion_.finish_promotion();
+    if (is_serving() && store_.record().expected.empty()) co_await holder_.enforce();
+    if (!cluster_.leads()) co_await holder_.stand_down();
     if (is_serving()) co_await publisher_.publish();
-    acknowledger_.warn();
+    holder_.warn();
     if (is_serving()) co_await promotion_.leave_fork_segment();
     if (!failover_job_.may_run() || cluster_.state() == nullptr) co_return;
     if (cluster_.is_member())
@@ -439,6 +442,8 @@ task<bool> slot_keeper::adopt_copy(std::string slot) {
 task<result<void>> slot_keeper::end_failover() {
     slot_session session(host_);
     const boot_time deadline = platform::boot_now() + let_go_limit;
+    const slot_names none;
+    if (awaits_acknowledgement()) static_cast<void>(co_await vacate_other_slots(session, none));
     for (;;) {
         const auto slots = co_await session.read();
         if (!slots) co_return slots.error();

@@ -51,6 +51,7 @@ public:
     // Makes a slot of this standby repld's copy of the primary's. False: it was not recorded.
     task<bool> adopt_copy(std::string slot);
     [[nodiscard]] bool awaits_acknowledgement() const { return !store_.record().at_risk.empty(); }
+    [[nodiscard]] bool has_consumers() const { return !store_.record().logical.empty(); }
     // The cluster is dissolved: drops the copies, and resets the parameters of slot failover.
     task<result<void>> end_failover();
 
@@ -84,10 +85,10 @@ private:
     bool may_have_joiners_ = false;  // that the previous daemon has admitted
     slot_store store_;
     slot_follower follower_;
+    slot_holder holder_;
     slot_promotion promotion_;
     slot_publisher publisher_;
     slot_limits limits_;
-    slot_acknowledger acknowledger_;
     bool failed_ = false;  // the last round
     struct admitted_host {
         boot_time until{};

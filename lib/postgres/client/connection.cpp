@@ -571,6 +571,20 @@ task<result<void>> connection::send_empty_feedback(std::string slot, std::string
     co_return result<void>{};
 }
 
+task<result<void>> connection::send_and_close(std::string sql, duration limit) {
+    const auto s = state_;
+    if (s->busy)
+        co_return error{errc::internal, "another query is already in progress on this connection"};
+    if (!usable())
+        co_return error{errc::unreachable,
+                        fmt::format("connection to PostgreSQL at {} is closed", s->where)};
+    // It closes the connection, because the operation is never completed.
+    const operation_scope scope(s, deadline_after(limit));
+    if (PQsendQuery(s->pg.get(), sql.c_str()) != 1)
+        co_return pq::broken_error(PQerrorMessage(s->pg.get()));
+    co_return co_await flush(s);
+}
+
 bool connection::usable() const noexcept {
     return state_->pg && PQstatus(state_->pg.get()) == CONNECTION_OK;
 }

@@ -51,6 +51,9 @@ public:
     // rows are needed. The slot keeps its position. Errors: as query().
     [[nodiscard]] task<result<void>> send_empty_feedback(std::string slot, std::string position,
                                                          duration limit);
+    // Sends a statement and closes the connection. The server runs it to its end, provided that it
+    // sends nothing back before. Errors: timed_out, unreachable, internal (in use).
+    [[nodiscard]] task<result<void>> send_and_close(std::string sql, duration limit);
 
     [[nodiscard]] bool usable() const noexcept;
     [[nodiscard]] int server_version() const noexcept;  // 150004; 0 when not known
