@@ -20,6 +20,7 @@ node_hooks node_daemon::hooks() {
     h.add_feature_facts = [this](server_observation& seen) {
         seen.cannot_follow = node_.trials.refusing();
         seen.slot_readiness = node_.slots.follower().readiness();
+        seen.has_consumers = node_.slots.has_consumers();
         seen.fit = node_.own_fitness.verdict();
         seen.holds_pause = node_.other_server.holds_pause();
         seen.keeps_role = node_.maintenance && node_.maintenance->stops.keeps_role();

@@ -117,6 +117,7 @@ struct server_observation {
     bool advances = false;
     // R47: the higher, the more replication slots of the primary this standby could take over.
     unsigned slot_readiness = 0;
+    bool has_consumers = false;      // R35: the last primary had logical replication slots
     fitness fit = fitness::unknown;  // R37
     // R32: the primary's unit is stopped or restarted without a handover, so it is expected back.
     bool keeps_role = false;

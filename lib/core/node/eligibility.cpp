@@ -255,8 +255,14 @@ bool eligibility::answer(const envelope& from, const prevote_request& m) {
 
 // --- the loss by a promotion (R35, R36) ----------------------------------------------------------
 
+// In synchronous mode S holds all acknowledged commits. But a logical consumer gets whatever the
+// primary has flushed, and would be ahead of a successor that lacks it (R48).
+bool eligibility::needs_unsent_wal() const {
+    return durable_.state() != nullptr && (!durable_.state()->sync || server_.has_consumers);
+}
+
 bool eligibility::offers_wal() const {
-    return durable_.state() != nullptr && !durable_.state()->sync && !postgres_.holds_nothing() &&
+    return needs_unsent_wal() && !postgres_.holds_nothing() &&
            in_force(rule::salvages_when_answered);
 }
 
@@ -279,13 +285,11 @@ std::uint64_t eligibility::known_loss() const {
 }
 
 // The WAL to fetch before this node asks for promises; nothing when it has everything or cannot
-// fetch it. In synchronous mode S already holds all acknowledged commits, so the election does not
-// wait.
+// fetch it.
 std::optional<salvage_wal> eligibility::worth_salvaging() const {
     if (!others_.unsent() || others_.unsent()->tried || !in_force(rule::salvages))
         return std::nullopt;
-    if (durable_.state() == nullptr || durable_.state()->sync || !server_.position ||
-        !others_.newest().value.settings.file_edits)
+    if (!needs_unsent_wal() || !server_.position || !others_.newest().value.settings.file_edits)
         return std::nullopt;
     // An election since then ends that timeline, though its winner may never have written: with WAL
     // from beyond that place this server would have left the history as well.

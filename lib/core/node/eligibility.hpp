@@ -39,6 +39,7 @@ public:
     [[nodiscard]] std::optional<wal_position> unsent() const;
 
 private:
+    [[nodiscard]] bool needs_unsent_wal() const;
     [[nodiscard]] bool offers_wal() const;
     [[nodiscard]] std::optional<wal_position> position_soon() const;
     [[nodiscard]] bool may_wait_for_primary() const;
