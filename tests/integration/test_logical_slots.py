@@ -43,8 +43,6 @@ def test_three_consumers_get_everything_through_a_switchover_and_a_crash(lab):
             assert report.startswith('"barman", "cdc", "reports": intact'), report
             wait_for(lambda: decoder.items() and archiver.keep_running() is None and set(copies(primary).values()) <= set(USABLE),
                      90, "the standbys of the new primary have copies")
-            # Only an asynchronous failover fetches the WAL that the crash left unsent (R35), and "intact" needs all of it.
-            lab.set_synchronous(0, lab.data_hosts())
             primary, report = promoted(lab, Host.kill_postmaster)
             assert all_intact(report), report
         wait_for(lambda: items(subscriber) == items(primary), 30, "the subscriber has exactly the primary's rows")
