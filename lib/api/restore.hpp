@@ -84,8 +84,11 @@ struct restore_arguments {
     std::string directory{};
     std::int64_t port = 0;
     std::optional<bool> dry_run{};
+    bool accept_incomplete = false;  // `latest` may end before WAL that is known to exist
 
-    void fields(auto& field) { API_FIELDS_IF_SET(to, backup, directory, port, dry_run); }
+    void fields(auto& field) {
+        API_FIELDS_IF_SET(to, backup, directory, port, dry_run, accept_incomplete);
+    }
 };
 
 struct restore_request : restore_arguments {
@@ -121,8 +124,12 @@ struct restore_new_request : restore_arguments {
 
 struct archive_wal_response {
     std::string segment;
+    std::string lsn{};  // after every earlier commit; [previous release] empty
 
-    void fields(auto& field) { API_FIELDS(segment); }
+    void fields(auto& field) {
+        API_FIELDS(segment);
+        API_FIELDS_IF_SET(lsn);
+    }
 };
 
 // Switches the primary's WAL segment and waits until it is archived.

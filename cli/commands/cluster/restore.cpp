@@ -27,6 +27,7 @@ struct restore_options {
     int timeline = 0;
     int port = 0;
     bool exclusive = false;
+    bool accept_incomplete = false;
     bool inspect = false;
     bool end = false;
     bool finish = false;
@@ -96,6 +97,7 @@ exit_code run_restore(session& s, const restore_options& options) {
     const bool shows = options.inspect && options.to.empty() && !options.end;
     api::restore_arguments common{
         .backup = options.backup, .directory = options.directory, .port = options.port};
+    common.accept_incomplete = options.accept_incomplete;
     if (!shows) common.dry_run = options.dry_run;
     if (!options.to.empty()) {
         const auto point = parse_point_in_time(options.to, platform::realtime_since_epoch());
@@ -129,7 +131,7 @@ void add_cluster_restore(CLI::App* group, command& chosen) {
     auto options = std::make_shared<restore_options>();
     app->add_option("--to", options->to,
                     "recovery target: a time (default zone: this host's), an LSN, a restore point, "
-                    "or latest for all that is archived")
+                    "or latest for the last commit")
         ->type_name("TIME|LSN|NAME|latest");
     app->add_flag(
         "--inspect", options->inspect,
@@ -137,6 +139,8 @@ void add_cluster_restore(CLI::App* group, command& chosen) {
     app->add_flag("--end", options->end, "with --inspect: stop that server and remove its files");
     app->add_flag("--exclusive", options->exclusive,
                   "stop just before the target instead of just after it");
+    app->add_flag("--accept-incomplete", options->accept_incomplete,
+                  "with --to latest: succeed even if the last commits cannot be restored");
     app->add_option("--backup", options->backup,
                     "backup to restore (default: the last one completed before the target)")
         ->type_name("LABEL");

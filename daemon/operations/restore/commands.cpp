@@ -37,8 +37,10 @@ result<restore_options> parse_options(const api::restore_arguments& request, std
                                               request.directory)};
     if (request.port < 0 || request.port > port_max)
         return error{errc::usage, fmt::format("invalid port {}", request.port)};
-    return restore_options{*target, request.backup, directory, static_cast<int>(request.port),
-                           std::move(by)};
+    restore_options options{*target, request.backup, directory, static_cast<int>(request.port),
+                            std::move(by)};
+    options.accept_incomplete = request.accept_incomplete;
+    return options;
 }
 
 // `reuse`: data that is already staged at the target would be taken.

@@ -82,8 +82,9 @@ task<result<api::archive_wal_response>> archive_current_wal(const node_services&
     if (node.server == nullptr || node.server->last().core.state != server_state::primary)
         co_return error{errc::refused, "PostgreSQL is not running as the primary on this node"};
     postgres::local_server& server = node.server->instance();
-    const auto commit = co_await server.query_value("SELECT pg_catalog.pg_current_xact_id()::text",
-                                                    wal_statement_limit);
+    const auto commit = co_await server.query_value(
+        "SELECT pg_catalog.pg_current_wal_insert_lsn()::text FROM pg_catalog.pg_current_xact_id()",
+        wal_statement_limit);
     if (!commit) co_return commit.error();
     // From version 17 on, a position at a boundary is named after the next segment.
     const bool names_next = node.server->last().server_version >= 170000;
@@ -108,7 +109,7 @@ task<result<api::archive_wal_response>> archive_current_wal(const node_services&
     }
     const bool complete = co_await node.server->complete_archive(history_limit);
     if (!complete) node.events.log.warning("timeline history files are missing from the archive");
-    co_return api::archive_wal_response{*segment};
+    co_return api::archive_wal_response{*segment, *commit};
 }
 
 in_place_restore::in_place_restore(restore_context& context, net::progress_sink progress)

@@ -59,6 +59,7 @@ struct stored_restore {
         field("work", journal.work);
         field("inspected", journal.inspected);
         field.if_set("archive_grew", journal.archive_grew);
+        field.if_set("incomplete", journal.incomplete);
         field.if_set("linked", linked);
     }
 };

@@ -39,6 +39,7 @@ struct restore_journal {
     nonce work = 0;          // the number of that pause; 0: written by an earlier version
     bool inspected = false;  // an operator may have written to the data, so repld never removes it
     bool archive_grew = false;  // after a recovery to its end
+    std::string incomplete{};   // what `latest` lacks, as an operator has accepted; empty: nothing
     bool operator==(const restore_journal&) const = default;
 };
 

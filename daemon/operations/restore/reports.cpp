@@ -120,7 +120,9 @@ api::restore_response describe_staging(const host_service& host, const restore_t
 
 void add_reached(api::restore_response& response, const restore_journal& journal) {
     if (journal.bad_pages) response.steps.push_back(bad_pages_warning(journal.backup));
-    if (journal.archive_grew)
+    if (!journal.incomplete.empty())
+        response.steps.push_back("WARNING: the data is incomplete: " + journal.incomplete);
+    else if (journal.archive_grew)
         response.steps.emplace_back(
             "WARNING: the archive has one more WAL segment than recovery got; a server is still "
             "writing to it, or restore_command failed for a moment");

@@ -134,6 +134,24 @@ task<error> until_nearly_full(async::disk_worker& disk, fs::path root) {
                     "Free some space, or choose another file system with --directory."};
 }
 
+// Empty: nothing that is known to exist, or that was written before the restore began.
+std::string what_latest_lacks(const restore_options& options, lsn reached, bool archive_grew) {
+    if (!options.unarchived.empty()) return options.unarchived;
+    if (reached < options.must_reach)
+        return fmt::format("recovery ended at {}, but the primary had written WAL up to {}",
+                           to_string(reached), to_string(options.must_reach));
+    if (archive_grew && !options.must_reach.valid())
+        return fmt::format("recovery ended at {}, but the archive has one more WAL segment",
+                           to_string(reached));
+    return {};
+}
+
+error incomplete_latest(const std::string& lacks) {
+    return {errc::refused, fmt::format("cannot restore to the latest commit: {}", lacks), "",
+            "Check archive_command and postgres.backup, and try again. To do without those "
+            "commits, add --accept-incomplete."};
+}
+
 }  // namespace
 
 restore_stager::restore_stager(const node_services& node)
@@ -174,12 +192,34 @@ void restore_stager::report(progress_reporter& progress, std::string step, std::
 }
 
 // The newest WAL is not archived yet, and a recovery to a time ends only at a later commit.
-task<result<void>> restore_stager::archive_last_wal(progress_reporter& progress) {
-    if (node_.cluster.leader() == 0) co_return result<void>();
-    report(progress, "archive", "waiting for the primary's WAL to be archived");
-    const api::archive_wal_request request;
-    const auto archived = co_await node_.peers.call_leader(request);
-    co_return as_refusal(archived);
+task<result<void>> restore_stager::archive_last_wal(restore_options& options,
+                                                    progress_reporter& progress) {
+    const cluster_state* const state = node_.cluster.state();
+    if (state == nullptr) co_return result<void>();
+    // PostgreSQL itself fails if it misses any other target.
+    const bool wants_last_commit =
+        options.target.is == restore_target::kind::latest &&
+        (options.target.timeline == 0 || options.target.timeline == state->last_timeline());
+    std::string why = "there is no primary that could archive its current WAL segment";
+    if (node_.cluster.leader() != 0) {
+        report(progress, "archive", "waiting for the primary's WAL to be archived");
+        const api::archive_wal_request request;
+        const auto archived = co_await node_.peers.call_leader(request);
+        if (archived) {
+            if (wants_last_commit) options.must_reach = parse_lsn(archived->lsn).value_or(lsn{});
+            co_return result<void>();
+        }
+        // The data could not be put in place afterwards, which may be hours later.
+        if (options.in_place) co_return as_refusal(archived);
+        why = archived.error().message;
+        node_.events.log.warning(
+            fmt::format("the primary's latest WAL may not be in the archive: {} {}", why,
+                        archived.error().detail));
+    }
+    if (!wants_last_commit) co_return result<void>();
+    options.unarchived = fmt::format("the cluster's last commits are not in the archive: {}", why);
+    if (options.accept_incomplete) co_return result<void>();
+    co_return incomplete_latest(options.unarchived);
 }
 
 task<result<void>> restore_stager::run_tool(staging_server s, backup chosen,
@@ -305,7 +345,7 @@ task<result<restore_stager::attempt>> restore_stager::restore_from(staging_serve
         grown = co_await check_archive_end(disk_, s, last, *control);
     }
     if (!grown) co_return grown.error();
-    co_return attempt{reached->last_commit, *end, *grown};
+    co_return attempt{reached->last_commit, *end, *grown, reached->reached};
 }
 
 task<result<timeline_id>> restore_stager::stage_planned(restore_options options,
@@ -347,6 +387,11 @@ task<result<timeline_id>> restore_stager::stage_planned(restore_options options,
             done = co_await remove_files(own);
             if (!done) co_return done.error();
             co_return made->end.follow_instead;
+        }
+        if (made) {
+            own.incomplete = what_latest_lacks(options, made->reached, made->archive_grew);
+            if (!own.incomplete.empty() && !options.accept_incomplete)
+                made = incomplete_latest(own.incomplete);
         }
         if (made) {
             own.ready = true;
@@ -395,13 +440,8 @@ task<result<void>> restore_stager::stage(restore_options options, progress_repor
                         fmt::format("It was restored to {} in \"{}\".",
                                     describe((*existing)->target), (*existing)->place.string()),
                         "Run \"replctl cluster restore --inspect --end\" to remove it."};
-    const auto archived = co_await archive_last_wal(progress);
-    // The data could not be put in place afterwards, which may be hours later.
-    if (!archived && options.in_place) co_return archived;
-    if (!archived)
-        node_.events.log.warning(
-            fmt::format("the primary's latest WAL may not be in the archive: {} {}",
-                        archived.error().message, archived.error().detail));
+    const auto archived = co_await archive_last_wal(options, progress);
+    if (!archived) co_return archived;
     for (;;) {
         report(progress, "plan", "looking for a backup");
         const auto instead = co_await stage_planned(options, progress);

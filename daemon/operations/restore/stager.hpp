@@ -33,6 +33,10 @@ struct restore_options {
     std::string by{};
     bool in_place = false;   // the data is to replace the cluster's
     timeline_id follow = 0;  // found by an attempt that followed the wrong timeline
+    bool accept_incomplete = false;
+    // For `latest`, found before the first attempt.
+    lsn must_reach{};          // the primary's WAL when the restore began; invalid: not known
+    std::string unarchived{};  // why the archive may lack the cluster's last commits
 };
 
 // The backups, paths and sizes of a restore, as far as they are known.
@@ -103,6 +107,7 @@ private:
         std::string last_commit{};
         recovery_end end{};
         bool archive_grew = false;
+        lsn reached{};
     };
 
     task<std::map<std::string, std::string>> tablespace_names();
@@ -111,7 +116,8 @@ private:
     task<result<void>> check_target(restore_target target);
     task<result<timeline_id>> timeline_to_follow(restore_options options);
     [[nodiscard]] std::string other_histories_hint(const restore_target& target) const;
-    task<result<void>> archive_last_wal(progress_reporter& progress);
+    // Sets `must_reach` or `unarchived`, or refuses.
+    task<result<void>> archive_last_wal(restore_options& options, progress_reporter& progress);
     // Returns 0, or the timeline to follow in another attempt; nothing is left of this one then.
     task<result<timeline_id>> stage_planned(restore_options options, progress_reporter& progress);
     task<result<attempt>> restore_from(staging_server s, backup chosen,
