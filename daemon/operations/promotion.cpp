@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "core/ranking.hpp"
+#include "core/spans.hpp"
 #include "core/units.hpp"
 #include "node/limits.hpp"
 #include "policy/advice.hpp"
@@ -77,6 +78,16 @@ task<promotion_reply> wait_until_primary(const promotion_context& ctx,
     co_return response;
 }
 
+// What becomes of the WAL that only the archive has.
+void add_archive_consequence(const promotion_context& ctx, api::promotion_response& response) {
+    if (!ctx.server->last().has_restore_command()) return;
+    response.consequences.push_back(fmt::format(
+        "This node first replays the WAL that the archive delivers. If restore_command fails, or "
+        "hangs for up to {} (primary_wait), the remaining archived commits are left behind, and "
+        "\"replctl cluster show\" reports them.",
+        describe_duration(ctx.cluster.state()->settings.primary_wait)));
+}
+
 // For a primary that is lost while failover is not automatic.
 task<promotion_reply> promote(const promotion_context& ctx, const api::promote_request& request,
                               const request_context& call) {
@@ -109,6 +120,7 @@ task<promotion_reply> promote(const promotion_context& ctx, const api::promote_r
         response.consequences.emplace_back(
             "The promotion ignores the replay delay, and applies every change that this node has "
             "received.");
+    if (request.force || request.accept_data_loss) add_archive_consequence(ctx, response);
     if (request.dry_run) {
         response.text = "would start an election to promote this node";
         co_return response;
@@ -213,6 +225,7 @@ task<promotion_reply> run_force_quorum(const promotion_context& ctx,
     api::promotion_response response{ctx.host.config.node.name, request.dry_run,
                                      force_consequences(*cluster.state(), *lost)};
     response.lost = *named;
+    add_archive_consequence(ctx, response);
     if (request.dry_run) {
         response.text = fmt::format("would start an election without {}", *lost);
         co_return response;

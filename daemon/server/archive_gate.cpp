@@ -87,6 +87,11 @@ std::optional<postgres::gate_state> archive_gate::wanted_state() {
     if (!cluster.is_member() && !context_.host.joining()) return std::nullopt;
     if (!last_.config_file.empty()) config_file_ = last_.config_file;
     const auto promotion = promotion_.lock();
+    if (promotion && cluster.state() != nullptr && last_.replay > replayed_) {
+        replayed_ = last_.replay;
+        postgres::extend_wait(*promotion, platform::boot_now(),
+                              cluster.state()->settings.primary_wait);
+    }
     postgres::gate_state wanted = promotion ? *promotion : postgres::gate_state();
     wanted.data_directory = server_.settings().data_directory;
     // An operation may move the configuration, and the gate can find that of the last start.
@@ -154,6 +159,7 @@ postgres::promotion_facts archive_gate::promotion_facts(const promote_server& wa
     facts.has_all_wal =
         won->last_wal ? *won->last_wal <= facts.end : !is_failover(*won, context_.cluster.id());
     facts.has_all_commits = estimate_loss(*won, false).is == failover_loss::none;
+    facts.relies_on_archive = won->may_have_restored || won->requested || won->accepted_loss;
     return facts;
 }
 
@@ -161,8 +167,12 @@ task<std::shared_ptr<void>> archive_gate::begin_promotion(postgres::promotion_fa
     const auto promotion = std::make_shared<postgres::gate_state>(postgres::during_promotion(
         facts, platform::boot_now(), context_.cluster.state()->settings.primary_wait));
     promotion_ = promotion;
+    replayed_ = facts.replayed;
     held_until_ = {};
-    co_await publish(publish_before_task_limit);
+    // Under the hold, recovery would end without the archive's WAL.
+    const bool needs_archive = promotion->limit > facts.end.end;
+    const duration limit = needs_archive ? postgres::file_limit : publish_before_task_limit;
+    co_await publish(limit);
     co_return promotion;
 }
 

@@ -62,6 +62,7 @@ private:
     boot_time held_until_{};
     boot_time gated_at_{};  // when recovery last had the gate, or did not need it
     std::weak_ptr<postgres::gate_state> promotion_{};
+    lsn replayed_{};  // when the promotion's wait was last extended
     postgres::gate_obstacle obstacle_ = postgres::gate_obstacle::none;
     setting_basis kept_{};  // for which the setting was last kept
 };

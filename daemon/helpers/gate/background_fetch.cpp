@@ -4,6 +4,7 @@
 #include <poll.h>
 #include <spdlog/fmt/fmt.h>
 #include <sys/file.h>
+#include <sys/inotify.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -12,6 +13,8 @@
 #include <array>
 #include <csignal>
 #include <cstdio>
+#include <cstring>
+#include <fstream>
 #include <thread>
 #include <vector>
 
@@ -71,6 +74,29 @@ void close_inherited(std::array<int, 2> kept) {
     for (const int fd : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) ::dup2(null.get(), fd);
 }
 
+// Recovery that is waiting for a stream removes the file "promote" before it asks the archive once
+// more (WaitForWALToBecomeAvailable() in xlogrecovery.c). The gate would then end it early.
+class promotion_watch {
+public:
+    promotion_watch() { ::inotify_add_watch(events_.get(), ".", IN_CREATE); }
+
+    void poll() const {
+        alignas(inotify_event) std::array<char, 4096> buffer{};
+        for (ssize_t got = 0; (got = ::read(events_.get(), buffer.data(), buffer.size())) > 0;)
+            for (const char* at = buffer.data(); at < buffer.data() + got;) {
+                inotify_event event{};
+                std::memcpy(&event, at, sizeof event);
+                at += sizeof event;
+                if (event.len != 0 && std::string_view(at) == "promote") std::ofstream{mark_};
+                at += event.len;
+            }
+    }
+
+private:
+    platform::unique_fd events_{::inotify_init1(IN_NONBLOCK | IN_CLOEXEC)};
+    fs::path mark_ = fs::current_path() / postgres::gate_spool / postgres::promotion_mark;
+};
+
 class supervisor {
 public:
     supervisor(fetch_kind kind, request wanted, fetch_record record, process::process_info startup)
@@ -95,13 +121,26 @@ public:
                 if (fetch(postgres::history_name(*first + n)) != fetch_outcome::fetched) break;
         if (is_cancelled()) return true;
         const bool fetched = record_.outcome == fetch_outcome::fetched;
-        record_.slowest =
-            fetched ? std::max(record_.slowest, platform::boot_now() - record_.started) : 0s;
+        if (fetched)
+            record_.slowest = std::max(record_.slowest, platform::boot_now() - record_.started);
+        else if (record_.outcome == fetch_outcome::absent || record_.timeouts != 0)
+            record_.slowest = 0s;
         return postgres::write_fetch_record(data_, kind_, record_) && fetched;
     }
 
     [[nodiscard]] bool recovery_runs() const {
         return process::start_ticks(startup_.pid) == startup_.start_ticks;
+    }
+
+    // Recovery takes the file only when its attempt to stream has failed, or a promotion ends that.
+    void await_gate() const {
+        const boot_time deadline = platform::boot_now() + first_timeout;
+        while (!is_cancelled() && platform::boot_now() < deadline &&
+               postgres::read_fetch_record(data_, kind_).outcome == fetch_outcome::fetched) {
+            promotion_.poll();
+            ::nanosleep(&supervision_interval, nullptr);
+        }
+        promotion_.poll();
     }
 
 private:
@@ -128,6 +167,7 @@ private:
         const boot_time deadline = platform::boot_now() + timeout;
         for (;;) {
             ::sigtimedwait(&child_ended_, nullptr, &supervision_interval);
+            promotion_.poll();
             if (int status = 0; ::waitpid(command, &status, WNOHANG) == command) return status;
             if (is_cancelled() || platform::boot_now() >= deadline) return std::nullopt;
             if (std::error_code failed; fs::file_size(spool_ / "output", failed) > output_bytes_max)
@@ -189,6 +229,7 @@ private:
     fs::path data_ = fs::current_path();
     fs::path spool_ = data_ / postgres::spool_of(kind_);
     sigset_t child_ended_{};
+    promotion_watch promotion_{};
 };
 
 }  // namespace
@@ -239,7 +280,10 @@ bool background_fetch::start(const fetch_record& previous) {
     const bool has_news = work.run();
     lock_.reset();
     const bool gate_waits = ::write(told.get(), "", 1) == 1;
-    if (has_news && !gate_waits && work.recovery_runs()) ::kill(startup->pid, SIGHUP);
+    if (has_news && !gate_waits && work.recovery_runs()) {
+        ::kill(startup->pid, SIGHUP);
+        if (kind_ == fetch_kind::segment) work.await_gate();
+    }
     ::_exit(0);
 }
 

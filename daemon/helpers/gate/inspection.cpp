@@ -160,8 +160,8 @@ void refresh(gate_facts& facts, const fs::path& state_directory) {
         daemon->start_ticks != facts.state.daemon_start)
         facts.state = postgres::without_daemon(facts.state);
     facts.now = platform::boot_now();
-    facts.promoted_by_hand =
-        facts.now >= facts.state.limit_until && remember("promoted", fs::exists("promote"));
+    facts.promoted_by_hand = facts.now >= facts.state.limit_until &&
+                             remember(postgres::promotion_mark, fs::exists("promote"));
 }
 
 postgres::local_segment inspect_local(const gate_facts& facts, wal_segment segment) {

@@ -157,7 +157,8 @@ private:
             if (is_busy) {
                 // It may hang on a connection from before the failover.
                 const bool joins =
-                    matches && !(is_awaited_() && record.started < facts_.state.wait_from);
+                    matches && !(is_awaited_() && record.started < facts_.state.wait_from &&
+                                 facts_.now > record.started + 2 * record.slowest);
                 if (!joins) fetch_.cancel(record);
                 has_joined_ = has_joined_ || joins;
                 const fetch_record waited = joins || record.name.empty() ? record : fetch_.record();
@@ -172,7 +173,7 @@ private:
                 fmt::print(stderr, "repld-gate: restore_command {} for \"{}\"\n", record.problem,
                            record.name);
             if (has_started_ || has_joined_) {
-                if (!is_awaited_()) break;
+                if (!is_awaited_() && !postgres::retries(facts_, record)) break;
                 ::sleep(retry_interval / std::chrono::seconds(1));
             }
             if (!fetch_.start(record)) break;

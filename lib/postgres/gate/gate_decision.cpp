@@ -13,6 +13,9 @@ namespace {
 // A stream is tried after this time. A fetch that ends later wakes recovery.
 constexpr duration ordinary_wait = std::chrono::milliseconds(250);
 constexpr duration promotion_wait = std::chrono::seconds(2);
+// For an archive that has not delivered anything yet, and may be down.
+constexpr duration first_answer_wait = std::chrono::seconds(30);
+constexpr lsn whole_archive{std::numeric_limits<std::uint64_t>::max()};
 
 bool is_limited(const gate_facts& facts) {
     return facts.now < facts.state.limit_until && !facts.restores_backup;
@@ -63,7 +66,8 @@ std::vector<wal_position> known_forks(const gate_facts& facts) {
 }
 
 bool awaits_history(const gate_facts& facts, const fetch_record& history) {
-    if (facts.state.is_current || parse_history_name(history.name).value_or(0) <= facts.target)
+    if (facts.state.is_current || facts.promoted_by_hand ||
+        parse_history_name(history.name).value_or(0) <= facts.target)
         return false;
     return history.outcome == fetch_outcome::fetched ||
            (history.outcome == fetch_outcome::running && history.is_first);
@@ -108,36 +112,55 @@ bool may_fetch_history(const gate_facts& facts, timeline_id timeline) {
 boot_time wait_until(const gate_facts& facts, const fetch_record& fetch, bool awaited,
                      bool follows) {
     if (facts.restores_backup || facts.promoted_by_hand) return boot_time::max();
-    if (awaited) return facts.state.wait_until;
+    const gate_state& state = facts.state;
+    if (awaited) return state.wait_until;
     const boot_time soon = fetch.started + ordinary_wait;
     // Tools that prefetch alternate between fast and slow calls.
     const duration usual = follows ? 2 * fetch.slowest : duration::zero();
-    if (facts.state.wait_until == boot_time{}) return soon + usual;
-    return std::max(soon, std::min(facts.state.wait_until, fetch.started + promotion_wait + usual));
+    if (state.wait_until == boot_time{}) return soon + usual;
+    // From here on, recovery ends if it goes without the file.
+    duration wait = promotion_wait + usual;
+    if (state.limit == whole_archive && fetch.slowest != duration::zero())
+        return std::max(state.wait_until, fetch.started + promotion_wait + 2 * fetch.slowest);
+    if (state.limit == whole_archive && fetch.timeouts == 0) wait = first_answer_wait;
+    return std::max(soon, std::min(state.wait_until, fetch.started + wait));
+}
+
+bool retries(const gate_facts& facts, const fetch_record& fetch) {
+    return facts.state.limit == whole_archive && facts.now < facts.state.wait_until &&
+           fetch.outcome == fetch_outcome::failed && fetch.slowest != duration::zero();
 }
 
 bool may_use_archive(const promotion_facts& facts) {
     if (facts.segment_size == 0) return false;
     // The archive may have what damage has taken from every member.
-    return reported_end(facts) > facts.end.end || !(facts.has_all_wal || facts.has_all_commits);
+    return reported_end(facts) > facts.end.end || may_lack_commits(facts);
+}
+
+lsn known_archive_end(const promotion_facts& facts) {
+    if (!facts.archive_has_more) return reported_end(facts);
+    const segment_number next = facts.end.end.value / facts.segment_size + 1;
+    return std::max(reported_end(facts), segment_start(next, facts.segment_size));
 }
 
 gate_state during_promotion(const promotion_facts& facts, boot_time now, duration primary_wait) {
     gate_state state;
     state.limit_until = boot_time::max();
-    state.wait_until = now + std::max(primary_wait, promotion_wait);
+    extend_wait(state, now, primary_wait);
     state.wait_from = now;
-    state.archived = state.reported = reported_end(facts);
+    state.reported = reported_end(facts);
+    state.archived = known_archive_end(facts);
     // The archive can only repair WAL that has yet to be replayed.
     if (facts.complete > facts.replayed) state.limit = facts.complete;
-    const bool may_lack_commits = !facts.has_all_wal && !facts.has_all_commits;
-    if (facts.archive_has_more) {
-        const segment_number next = facts.end.end.value / facts.segment_size + 1;
-        state.archived = std::max(state.archived, segment_start(next, facts.segment_size));
-    }
-    if (facts.archive_has_more || (may_lack_commits && state.archived > facts.end.end))
-        state.limit = lsn{std::numeric_limits<std::uint64_t>::max()};
+    // A slow archive does not answer the probe in time.
+    const bool may_have_more = facts.relies_on_archive || state.archived > facts.end.end;
+    if (facts.archive_has_more || (may_lack_commits(facts) && may_have_more))
+        state.limit = whole_archive;
     return state;
+}
+
+void extend_wait(gate_state& promotion, boot_time now, duration primary_wait) {
+    promotion.wait_until = now + std::max(primary_wait, promotion_wait);
 }
 
 gate_verdict judge_segment(const gate_facts& facts, wal_segment segment,

@@ -55,6 +55,8 @@ struct local_segment {
 // just delivered, and pg_wal has nothing of this one.
 [[nodiscard]] boot_time wait_until(const gate_facts& facts, const fetch_record& fetch, bool awaited,
                                    bool follows);
+// A promotion is reading the archive, and this fetch has ended without an answer.
+[[nodiscard]] bool retries(const gate_facts& facts, const fetch_record& fetch);
 
 // What the winner of an election knows about the WAL beyond its own.
 struct promotion_facts {
@@ -66,12 +68,21 @@ struct promotion_facts {
     bool has_all_wal = false;      // a switchover, or everything was salvaged
     bool has_all_commits = false;  // synchronous mode proves it
     bool archive_has_more = false;
+    // Recovery has been reading the archive, or an operator has asked for this promotion.
+    bool relies_on_archive = false;
 };
+[[nodiscard]] inline bool may_lack_commits(const promotion_facts& facts) {
+    return !facts.has_all_wal && !facts.has_all_commits;
+}
 // Whether to ask the archive for the segment at `end`, which answers `archive_has_more`.
 [[nodiscard]] bool may_use_archive(const promotion_facts& facts);
+// The end of the segments that the archive is known to have.
+[[nodiscard]] lsn known_archive_end(const promotion_facts& facts);
 // The limit and the wait of that promotion. The other members have their defaults.
 [[nodiscard]] gate_state during_promotion(const promotion_facts& facts, boot_time now,
                                           duration primary_wait);
+// The wait counts from the last progress of replay.
+void extend_wait(gate_state& promotion, boot_time now, duration primary_wait);
 
 struct fetched_segment {
     std::uint64_t size = 0;

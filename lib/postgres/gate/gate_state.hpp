@@ -73,6 +73,8 @@ struct fetch_record {
 
 // Below the data directory. Backups and pg_rewind skip it, and PostgreSQL removes it at its start.
 inline constexpr const char* gate_spool = "base/pgsql_tmp/pgsql_tmp.repld";
+// A file in the spool: recovery has been asked to end. PostgreSQL removes its own signal file.
+inline constexpr const char* promotion_mark = "promoted";
 [[nodiscard]] std::filesystem::path spool_of(fetch_kind kind);
 
 // An empty name: there is none.
