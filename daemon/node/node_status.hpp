@@ -86,6 +86,7 @@ struct node_status {
     double replay_delay_seconds = 0;  // recovery_min_apply_delay
     bool replay_held = false;       // as configured: by that delay, or by a query within its limit
     std::string server_started_at;  // tells its server from the others; empty: not known
+    std::string last_record;        // a wal_fingerprint, as in the observation; empty: none
     // Why it reads the archive without the gate; empty: it does not. Nothing: not observed yet.
     std::optional<std::string> unprotected;
     readiness ready;
@@ -185,6 +186,7 @@ struct node_status {
         field.if_set("archive", archive);
         field.if_set("damage", damage);
         field.if_set("unprotected", unprotected);
+        field.if_set("last_record", last_record);
         field("advice", advice);
         field.if_set("commit_obstacles", commits);
         field.if_set("takeover_obstacles", takeover);

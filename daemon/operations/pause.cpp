@@ -8,6 +8,7 @@
 #include "core/spans.hpp"
 #include "core/sync_set.hpp"
 #include "node/commit_waits.hpp"
+#include "node/gather.hpp"
 #include "node/limits.hpp"
 #include "operations/other_servers.hpp"
 #include "report/explain/remedies.hpp"
@@ -72,6 +73,15 @@ task<resume_reply> forward_resume(const node_services& node, const api::resume_r
                     "definitely stopped, run \"replctl cluster resume --force\" on a data node."};
 }
 
+// R26: the next look at the primary compares its WAL with the last records of these standbys.
+task<void> refresh_standbys(const node_services& node) {
+    std::vector<task<bool>> answers;
+    for (const member& m : node.cluster.state()->members)
+        if (m.role == node_role::data && m.id != node.cluster.id() && node.peers.is_linked(m.id))
+            answers.push_back(node.peers.refresh_status(m.id, acknowledge_limit));
+    if (!answers.empty()) co_await all_of(std::move(answers));
+}
+
 task<resume_reply> resume_normally(const pause_context& node, const api::resume_request& request,
                                    const request_context& call) {
     const cluster_service& cluster = node.cluster;
@@ -86,7 +96,10 @@ task<resume_reply> resume_normally(const pause_context& node, const api::resume_
         node.operations.find(operation::kind::restart) != nullptr)
         co_return node.operations.check(operation::kind::restart).error();
     other_servers others;
-    if (was_paused) others = co_await find_other_servers(node);
+    if (was_paused) {
+        co_await refresh_standbys(node);
+        others = co_await find_other_servers(node);
+    }
     if (others.refusal) co_return *others.refusal;
     const bool dry_run = request.dry_run;
     const bool manual = cluster.state()->settings.failover == failover_mode::manual;

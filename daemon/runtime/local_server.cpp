@@ -102,6 +102,13 @@ postgres::mark_wish local_node::mark_wish() const {
     wish.leads = leads();
     wish.may_write = wish.leads && core.core().view().writable;
     if (d.written && d.written->under.node == config.node.id) wish.flushed = d.written->end;
+    if (!server || !server->paused().applies()) return wish;
+    if (const auto& own = server->paused().record()) wish.written.push_back(*own);
+    // The standbys know what it wrote after this daemon had last looked.
+    for (const member& m : state()->members)
+        if (const node_status* const status = board.find(m.id))
+            if (const auto record = postgres::parse_fingerprint(status->last_record))
+                wish.written.push_back(*record);
     return wish;
 }
 

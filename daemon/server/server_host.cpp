@@ -110,6 +110,9 @@ server_host::server_host(postgres::server_settings settings, server_host_context
 
 void server_host::add_jobs(scheduler& jobs) {
     archive_gate_.add_jobs(jobs);
+    left_archive_.add_jobs(jobs);
+    paused_wal_.add_jobs(jobs);
+    paused_upstream_.add_jobs(jobs, [this] { observe_soon(); });
     add_restore_command_job(jobs, server_, context_, last_);
     login_.add_jobs(jobs);
     jobs.add_once("clone cleanup", [this] { return copies_.sweep(); });
@@ -333,6 +336,9 @@ task<server_task_done> server_host::one(promote_server t) {
     }
     if (promoted->fork < own.complete)
         context_.events.record(wal_not_replayed(promoted->fork, own.complete));
+    if (postgres::may_lack_commits(own) && context_.cluster.state()->tainted != promoted->parent)
+        left_archive_.promoted(promoted->timeline, {promoted->parent, promoted->fork},
+                               postgres::known_archive_end(own));
     // pg_rewind of other nodes needs a checkpoint on the new timeline. It is written in the
     // background: clients come first.
     async::spawn(executor_, after_promotion());

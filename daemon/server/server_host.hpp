@@ -17,9 +17,12 @@
 #include "postgres/server/server_controller.hpp"
 #include "server/archive_gate.hpp"
 #include "server/gap_watch.hpp"
+#include "server/left_archive.hpp"
 #include "server/left_wal.hpp"
 #include "server/login_probe.hpp"
 #include "server/origin_check.hpp"
+#include "server/paused_upstream.hpp"
+#include "server/paused_wal.hpp"
 #include "server/polling.hpp"
 #include "server/rewind_marks.hpp"
 #include "server/server_context.hpp"
@@ -70,6 +73,7 @@ public:
     // Writes a checkpoint on a new primary. Other nodes need one on its timeline for pg_rewind.
     // After a promotion by hand the server makes one only after minutes.
     task<void> checkpoint_timeline();
+    [[nodiscard]] const paused_wal& paused() const { return paused_wal_; }
     [[nodiscard]] server_copies& copies() { return copies_; }
     [[nodiscard]] server_repair& repair() { return rejoin_.repair(); }
     // server_rejoin::save_lost_data() as a task of its own. Errors: those of borrow().
@@ -128,6 +132,9 @@ private:
     server_rejoin rejoin_;
     origin_check origin_{server_, context_, tasks_};
     archive_gate archive_gate_{server_, context_, last_};
+    left_archive left_archive_{server_, context_, last_};
+    paused_wal paused_wal_{server_, context_, last_};
+    paused_upstream paused_upstream_{server_, context_, last_};
     gap_watch gaps_{server_, context_};
     left_wal left_wal_;
     unlogged_at_rest unlogged_{server_, context_.cluster, context_.host};

@@ -152,6 +152,7 @@ task<postgres::observation> server_host::look() {
     if (seen.core.state == server_state::standby || seen.core.state == server_state::primary)
         missing_.forget();
     seen.core.lacks = missing_.up_to();
+    paused_upstream_.describe(seen);
     const bool at_rest = !tasks_.changes_server() && !is_lent;
     if (left_wal_.look(seen.core, at_rest)) async::spawn(executor_, search_left_wal());
     seen.core.operation_runs = context_.operations.current() != nullptr;

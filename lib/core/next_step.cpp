@@ -76,6 +76,13 @@ standby_step step_when_running(const standby_facts& f) {
     // Its upstream may be repaired, and would then overwrite the evidence.
     if (f.strayed && f.link != standby_facts::link_state::none)
         return {step_action::detach, step_cause::strayed};
+    // R34: a walreceiver overwrites the last segment with whatever its upstream has.
+    if (f.paused_primary == wal_match::awaited && f.points_at_primary)
+        return {step_action::detach, step_cause::unmatched};
+    // A paused primary runs without its daemon, and its commits may be waiting for this standby.
+    if (!f.has_primary && f.primary_is_silent && f.paused_primary == wal_match::found &&
+        f.link == standby_facts::link_state::none && !f.strayed)
+        return {step_action::follow, step_cause::not_streaming};
     if (!f.has_primary) return wait_for(step_cause::no_primary);
     if (f.unverified) return {step_action::verify, step_cause::unverified};
     if (f.link == standby_facts::link_state::chosen && f.streaming)
@@ -157,6 +164,8 @@ const char* repair_condition(const standby_step& step, const advice_facts& facts
 
 standby_step decide_next_step(const standby_facts& facts) {
     standby_step step = step_by_state(facts);
+    if (step.action == step_action::follow && facts.paused_primary == wal_match::awaited)
+        step = wait_for(step_cause::unmatched);
     if (facts.has_lost_wal &&
         (step.action == step_action::rewind || step.action == step_action::clone))
         step.hold = step_hold::lost_commits;

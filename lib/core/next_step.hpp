@@ -42,6 +42,11 @@ struct standby_facts {
     bool old_era = false;       // R41
     bool exhausted = false;     // R25: automatic repairs have not helped
     bool has_lost_wal = false;  // R55
+
+    // R34: the paused primary may have come back with older data.
+    wal_match paused_primary = wal_match::unneeded;
+    bool points_at_primary = false;
+    bool primary_is_silent = false;  // its daemon, and this node has promised nobody else
 };
 
 enum class step_action { none, wait, start, detach, verify, follow, rewind, clone };
@@ -59,6 +64,7 @@ enum class step_cause {
     drained,
     leaving,
     unverified,
+    unmatched,
     no_position,
     newer_primary,
     upgrade_pending,

@@ -51,6 +51,9 @@ struct archive_observation {
     std::optional<bool> tainted{};
 };
 
+// R34: whether the primary of a paused cluster has a standby's last record, since its stream ended.
+enum class wal_match { unneeded, awaited, found };
+
 struct server_observation {
     server_state state = server_state::unknown;
     // R15: timeline and end of the last valid record on disk; nothing when that is not certain.
@@ -111,6 +114,7 @@ struct server_observation {
     // never. It counts where that timeline belongs to another node.
     timeline_id strayed = 0;
     bool outdated = false;  // R26: it has gone back on its timeline, and written since
+    wal_match paused_primary = wal_match::unneeded;
     // R37: how long it would take to replay the WAL that it has received; an estimate.
     duration replay_time{};
     // R42: it is recovering from a crash or shutting down, and has advanced since the last look.

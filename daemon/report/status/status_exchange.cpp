@@ -192,6 +192,7 @@ void status_exchange::add_server_status(const node_view& v, node_status& s) cons
     s.streaming = o.core.streaming;
     s.server_version = o.server_version;
     s.server_started_at = o.started_at;
+    if (o.last_record) s.last_record = encode(*o.last_record);
     s.unprotected = o.unprotected;
     s.timeline = o.core.position ? o.core.position->timeline : o.timeline;
     if (o.core.state == server_state::primary) {

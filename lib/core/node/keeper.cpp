@@ -59,6 +59,8 @@ void keeper::look() {
         rejoin_.end();
     if (server_.state == server_state::standby) failed_start_.reset();
     if (standing_.leads()) failed_rejoin_.reset();
+    if (std::exchange(paused_primary_, server_.paused_primary) != server_.paused_primary)
+        not_before_ = now_;
     distrust_strayed();
     rejoin_.look();
     postgres_.see_unable(cannot_confirm());
@@ -369,6 +371,12 @@ standby_facts keeper::gather_facts(const rejoin_now* wish) const {
     f.needs_restart = !server_.start_again.empty();
     f.foreign = postgres_.foreign().has_value();
     f.strayed = postgres_.strayed();
+    if (f.paused && durable_.state() != nullptr) {
+        const node_id primary = durable_.state()->leader;
+        f.paused_primary = server_.paused_primary;
+        f.points_at_primary = server_.upstream == primary;
+        f.primary_is_silent = !others_.leader_claims() && durable_.promise.to.node == primary;
+    }
     if (!f.has_primary) return f;
 
     const cluster_state& known = *durable_.state();
@@ -426,6 +434,11 @@ std::string keeper::describe(const standby_step& step) const {
         case step_cause::drained: return "drained";
         case step_cause::leaving: return "this node is no longer a member";
         case step_cause::unverified: return "its WAL has not been verified against the primary yet";
+        case step_cause::unmatched:
+            return fmt::format(
+                "it does not stream until the paused primary is seen to have its last WAL "
+                "record{}{}",
+                server_.reason.empty() ? "" : ": ", server_.reason);
         case step_cause::no_position: return postgres_.why_no_position();
         case step_cause::newer_primary:
             return fmt::format(
@@ -488,6 +501,7 @@ void keeper::take(const standby_step& step) {
             return;
         case step_action::verify: return verify();
         case step_action::follow:
+            if (chosen.upstream == 0) return point_at(durable_.state()->leader);
             if (chosen.failed && server_.upstream == upstream_.wished()) upstream_.give_up();
             return point_at(chosen.upstream);
         case step_action::rewind:

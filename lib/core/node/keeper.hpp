@@ -92,6 +92,7 @@ private:
     unsigned start_failures_ = 0, rejoin_failures_ = 0;
     std::optional<server_task_done> failed_start_, failed_rejoin_;  // until they are overcome
     bool timeline_released_ = false;  // it was started again for that, and has not streamed since
+    wal_match paused_primary_ = wal_match::unneeded;  // at the last look
     // Pointed at its upstream, it does not stream since then.
     std::optional<boot_time> stalled_since_;
     std::optional<ballot> left_dead_end_;  // started again under this lead; has not streamed since

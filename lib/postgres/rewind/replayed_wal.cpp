@@ -26,7 +26,7 @@ result<wal_sample> sample_wal(const std::filesystem::path& data, const replayed_
     constexpr std::uint64_t record_header_bytes = 24;
     const timeline_id timeline = own.end.timeline;
     const std::uint64_t end = own.end.end.value;
-    const std::uint64_t segment = (end - 1) / own.segment_size * own.segment_size;
+    std::uint64_t segment = (end - 1) / own.segment_size * own.segment_size;
     const wal_pages pages = [&](lsn at, wal_page& into) {
         const auto page =
             read_wal(data, {timeline, at}, lsn{at.value + into.size()}, own.segment_size);
@@ -37,12 +37,15 @@ result<wal_sample> sample_wal(const std::filesystem::path& data, const replayed_
         if (record.start.value < end) last = record;
         return record.end.value < end;
     };
-    // A large record, or a WAL switch, begins long before its end.
+    // A large record, or a WAL switch, begins long before its end, even in the previous segment.
     for (std::uint64_t from = end, back = wal_page_size; !last.end.valid(); back *= 4) {
+        if (from == segment && end - segment <= own.segment_size && segment != 0)
+            segment -= own.segment_size;
         if (from == segment) return error{errc::refused, "pg_wal lacks the last replayed record"};
         from = end - std::min(back, end - segment);
         read_records(pages, {timeline, lsn{from}}, own.segment_size, keep);
     }
+    segment = last.start.value / own.segment_size * own.segment_size;
     const lsn from{std::max(segment, last.start.value - wal_page_size)};
     auto bytes = read_wal(data, {timeline, from}, lsn{last.start.value + record_header_bytes},
                           own.segment_size);

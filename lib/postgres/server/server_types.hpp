@@ -17,6 +17,7 @@
 #include "core/types.hpp"
 #include "postgres/datadir/slot_files.hpp"
 #include "postgres/format/member_mark.hpp"
+#include "postgres/format/wal_fingerprint.hpp"
 
 namespace repld::postgres {
 
@@ -47,6 +48,7 @@ struct mark_wish {
     bool leads = false;      // its daemon leads, or is about to
     bool may_write = false;  // its server is the primary under a lease
     wal_position flushed{};  // the last position that this node reported as the primary
+    std::vector<wal_fingerprint> written{};  // in a pause: records that its server has written
 };
 
 struct server_settings {
@@ -192,6 +194,8 @@ struct observation : recovery_facts, server_parameters {
     lsn insert{};              // primary: pg_current_wal_insert_lsn
     bool writes_wal = false;   // primary: a process is writing or syncing WAL
     timeline_id timeline = 0;  // primary: current; standby: of the last replayed record
+    // A standby without a stream, in a pause: the last one that it has replayed; from the daemon.
+    std::optional<wal_fingerprint> last_record{};
     std::vector<sender_facts> senders{};
     std::vector<slot_facts> slots{};
     std::vector<sync_wait> sync_waits{};       // primary: commits that wait for standbys

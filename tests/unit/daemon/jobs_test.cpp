@@ -71,6 +71,7 @@ TEST_CASE("jobs: the situations in which those of a data node run") {
     job_table expected{
         // They inspect a server at rest.
         {"archive gaps", "-------"},
+        {"archived WAL left behind", "-------"},
         {"fitness", "-------"},
         {"follow trials", "-------"},
         {"replaced binary restart", "-------"},
@@ -106,6 +107,8 @@ TEST_CASE("jobs: the situations in which those of a data node run") {
         {"metadata", "njustde"},
         {"other servers", "njustde"},
         {"outage timing", "njustde"},
+        {"paused WAL record", "njustde"},
+        {"paused primary's WAL", "n--stde"},
         {"pooler probe 1", "njustde"},
         {"pooler routing", "njustde"},
         {"reconnect", "njustde"},

@@ -57,8 +57,30 @@ void mark_keeper::write_changes() {
     asio::co_spawn(server_.executor, change(std::exchange(due_, {}), due_in_), asio::detached);
 }
 
+task<bool> mark_keeper::lacks_written(const observation& seen,
+                                      std::vector<wal_fingerprint> written) {
+    std::erase_if(written, [&](const auto& record) { return record.timeline != seen.timeline; });
+    auto wanted = std::pair(seen.postmaster, written);
+    if (written.empty() || wanted == has_written_) co_return false;
+    for (const wal_fingerprint& record : written) {
+        auto compare = async::job(lacks_record, server_.settings.data_directory, record);
+        const auto lacks = co_await server_.looking.run(std::move(compare), write_limit);
+        // Once the server has stopped, these may be the files of a restore in progress.
+        if (!lacks || server_.last_postmaster.pid != seen.postmaster ||
+            !lives(server_.last_postmaster))
+            co_return false;
+        if (*lacks) co_return true;
+    }
+    has_written_ = std::move(wanted);
+    co_return false;
+}
+
 task<void> mark_keeper::look(observation& seen, std::uint64_t epoch, wal_position flushed,
                              bool promoting, duration limit) {
+    const bool writes =
+        seen.core.state == server_state::primary && !seen.promotion_under_way && seen.timeline != 0;
+    bool lacks_wal = false;
+    if (writes) lacks_wal = co_await lacks_written(seen, wish().written);
     // If time is up or the disk hangs, the last mark that was read counts.
     if (limit > duration::zero()) co_await read_again(limit);
     if (mark_) seen.core.marked = describe(mark_->owner);
@@ -69,8 +91,6 @@ task<void> mark_keeper::look(observation& seen, std::uint64_t epoch, wal_positio
     const bool own = mark_ && mark_->owner == now.owner;
     const bool allowed = mark_ && mark_->allowed == member_mark::role::primary &&
                          mark_->owner.node == now.owner.node;
-    const bool writes =
-        seen.core.state == server_state::primary && !seen.promotion_under_way && seen.timeline != 0;
     const auto& directory = server_.settings.data_directory;
     if (ours && writes && !now.leads && !allowed && (mark_ || damaged_) && epoch == epoch_)
         straying_ = straying_ != 0 ? straying_ : seen.timeline;
@@ -80,7 +100,7 @@ task<void> mark_keeper::look(observation& seen, std::uint64_t epoch, wal_positio
     const timeline_id marked = mark_ ? mark_->outdated : 0;
     timeline_id outdated = outdating_ != 0 ? outdating_ : marked;
     if (ours && writes && seen.timeline != outdated)
-        outdated = is_behind(seen, flushed) ? seen.timeline : 0;
+        outdated = lacks_wal || is_behind(seen, flushed) ? seen.timeline : 0;
     outdating_ = outdated != marked ? outdated : 0;
     seen.core.outdated = outdated != 0;
     due_ = {};

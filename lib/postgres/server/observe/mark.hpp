@@ -36,6 +36,7 @@ public:
 
 private:
     task<void> read_again(duration limit);
+    task<bool> lacks_written(const observation& seen, std::vector<wal_fingerprint> written);
     task<void> change(std::function<result<void>()> work, std::uint64_t epoch);
 
     server_base& server_;
@@ -47,6 +48,7 @@ private:
     std::uint64_t due_in_ = 0;   // the epoch of the look that called for it
     timeline_id straying_ = 0;   // the server has strayed, and the mark on disk does not say so yet
     timeline_id outdating_ = 0;  // likewise, for outdated data
+    std::pair<pid_t, std::vector<wal_fingerprint>> has_written_{};  // a postmaster, and what it has
 };
 
 }  // namespace repld::postgres

@@ -1,0 +1,107 @@
+#include "server/paused_upstream.hpp"
+
+#include <utility>
+
+#include "async/disk_worker.hpp"
+#include "node/limits.hpp"
+#include "platform/boottime.hpp"
+#include "postgres/rewind/replayed_wal.hpp"
+#include "server/paused_wal.hpp"
+#include "server/unreplayed_wal.hpp"
+
+namespace repld {
+namespace {
+
+// Synchronous commits on the restarted primary may be waiting for this standby.
+constexpr duration match_interval = std::chrono::milliseconds(500);
+constexpr duration match_limit = std::chrono::seconds(5);
+
+}  // namespace
+
+void paused_upstream::add_jobs(scheduler& jobs, std::function<void()> observe) {
+    observe_ = std::move(observe);
+    jobs.add({.name = "paused primary's WAL",
+              .runs_in = all_but(situation::join | situation::upgrade),
+              .interval = [this] { return is_due() ? match_interval : job::never; },
+              .trigger = [this] { return is_due() && platform::boot_now() >= not_before_; },
+              .runs_at_start = false,
+              .run = [this] { return compare(); }});
+}
+
+bool paused_upstream::concerns(const postgres::observation& seen) const {
+    const cluster_service& cluster = context_.cluster;
+    return cluster.is_member() && is_paused_by_operator(*cluster.state()) &&
+           cluster.state()->leader != cluster.id() && seen.core.state == server_state::standby;
+}
+
+bool paused_upstream::streams_from_primary(const postgres::observation& seen) const {
+    return seen.core.streaming && seen.core.upstream == context_.cluster.state()->leader;
+}
+
+// Also after a match: a standby that cascades, or delays its replay, connects at some later time.
+bool paused_upstream::is_due() const {
+    return concerns(last_) && (matched_ != last_.postmaster || !streams_from_primary(last_));
+}
+
+void paused_upstream::describe(postgres::observation& seen) {
+    const bool is_first_stream =
+        seen.core.streaming && std::exchange(streamed_, seen.postmaster) != seen.postmaster;
+    if (!concerns(seen)) {
+        // A standby that does not answer for a moment is judged by its walreceiver afterwards.
+        if (seen.core.state == server_state::unknown) return;
+        const bool streams = context_.cluster.is_member() && streams_from_primary(seen);
+        matched_ = streams ? seen.postmaster : 0;
+        walreceiver_ = streams ? seen.walreceiver : 0;
+        replayed_.reset();
+        why_not_.clear();
+        return;
+    }
+    const bool streams = streams_from_primary(seen);
+    // This daemon has started, and found it streaming.
+    if (streams && is_first_stream) matched_ = seen.postmaster;
+    if (walreceiver_ != 0 && (!streams || seen.walreceiver != walreceiver_)) matched_ = 0;
+    const bool matches = matched_ == seen.postmaster;
+    walreceiver_ = matches && streams ? seen.walreceiver : 0;
+    seen.core.paused_primary = matches ? wal_match::found : wal_match::awaited;
+    if (!matches && !seen.core.streaming && seen.core.reason.empty()) seen.core.reason = why_not_;
+    if (streamed_ == seen.postmaster && seen.core.strayed == 0) seen.last_record = replayed_;
+}
+
+task<result<void>> paused_upstream::find_match(postgres::observation seen) {
+    if (!seen.core.position || seen.wal_segment_size == 0)
+        co_return error{errc::refused, "the end of this server's WAL is not known yet"};
+    const timeline_id timeline = seen.core.position->timeline;
+    const lsn end = co_await last_complete_record(server_, seen, timeline);
+    const cluster_state* const state = context_.cluster.state();
+    if (state == nullptr) co_return error{errc::refused, "this node is not a member"};
+    postgres::replayed_wal own{
+        {timeline, end}, living_branch(*state), seen.wal_segment_size, seen.system_identifier};
+    const boot_time deadline = platform::boot_now() + match_limit +
+                               context_.cluster.core().speeds().for_login(state->leader);
+    const auto same = co_await postgres::has_replayed_same_wal(
+        server_, context_.host.conninfo.upstream(state->leader), std::move(own), deadline);
+    if (!same) co_return same.error();
+    if (!*same) co_return error{errc::refused, "the primary lacks this server's last WAL record"};
+    co_return result<void>();
+}
+
+task<void> paused_upstream::compare() {
+    if (!is_due()) co_return;
+    const postgres::observation seen = last_;
+    // Recovery does not continue into another history, even if that has reached pg_wal.
+    const wal_position replayed{seen.timeline, seen.replay};
+    if (!seen.core.streaming && (!replayed_ || replayed_->end != replayed.end)) {
+        auto find =
+            async::job(postgres::last_record_up_to, server_.settings().data_directory, replayed);
+        const auto record = co_await server_.read_disk(std::move(find), look_limit);
+        if (record && record->end == replayed.end) replayed_ = *record;
+    }
+    const auto match = co_await find_match(seen);
+    not_before_ = platform::boot_now() + match_interval;
+    if (!is_due() || last_.postmaster != seen.postmaster) co_return;
+    why_not_ = match ? "" : match.error().message;
+    const pid_t matched = match ? seen.postmaster : 0;
+    if (std::exchange(matched_, matched) != matched) observe_();
+}
+
+}  // namespace repld

@@ -1,0 +1,47 @@
+// R34, on a standby: the primary of a paused cluster may come back with older data on the same
+// timeline, and a stream from it would overwrite this server's WAL. So once the stream has ended,
+// this compares the last record here with the primary's WAL. The core keeps the server detached
+// until they match.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "node/scheduler.hpp"
+#include "server/server_context.hpp"
+
+namespace repld {
+
+class paused_upstream {
+public:
+    // The references outlive this object.
+    paused_upstream(postgres::local_server& server, const server_host_context& context,
+                    const postgres::observation& last)
+        : server_(server), context_(context), last_(last) {}
+
+    // `observe`: asks for a look at the server.
+    void add_jobs(scheduler& jobs, std::function<void()> observe);
+    // Sets core.paused_primary and `last_record`.
+    void describe(postgres::observation& seen);
+
+private:
+    [[nodiscard]] bool concerns(const postgres::observation& seen) const;
+    [[nodiscard]] bool streams_from_primary(const postgres::observation& seen) const;
+    [[nodiscard]] bool is_due() const;
+    task<void> compare();
+    task<result<void>> find_match(postgres::observation seen);
+
+    postgres::local_server& server_;
+    const server_host_context& context_;
+    const postgres::observation& last_;
+    std::function<void()> observe_{};
+
+    pid_t matched_ = 0;      // the postmaster whose WAL the primary is known to continue
+    pid_t walreceiver_ = 0;  // that has streamed from the primary since the match
+    pid_t streamed_ = 0;     // the last postmaster that was seen streaming
+    std::string why_not_{};
+    std::optional<postgres::wal_fingerprint> replayed_{};
+    boot_time not_before_{};
+};
+
+}  // namespace repld
