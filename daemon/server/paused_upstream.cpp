@@ -6,6 +6,7 @@
 #include "node/limits.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/rewind/replayed_wal.hpp"
+#include "server/inspect/reach.hpp"
 #include "server/paused_wal.hpp"
 #include "server/unreplayed_wal.hpp"
 
@@ -28,10 +29,14 @@ void paused_upstream::add_jobs(scheduler& jobs, std::function<void()> observe) {
               .run = [this] { return compare(); }});
 }
 
-bool paused_upstream::concerns(const postgres::observation& seen) const {
+bool paused_upstream::follows_paused_primary() const {
     const cluster_service& cluster = context_.cluster;
     return cluster.is_member() && is_paused_by_operator(*cluster.state()) &&
-           cluster.state()->leader != cluster.id() && seen.core.state == server_state::standby;
+           cluster.state()->leader != cluster.id();
+}
+
+bool paused_upstream::concerns(const postgres::observation& seen) const {
+    return follows_paused_primary() && seen.core.state == server_state::standby;
 }
 
 bool paused_upstream::streams_from_primary(const postgres::observation& seen) const {
@@ -40,12 +45,18 @@ bool paused_upstream::streams_from_primary(const postgres::observation& seen) co
 
 // Also after a match: a standby that cascades, or delays its replay, connects at some later time.
 bool paused_upstream::is_due() const {
+    if (last_.core.state == server_state::stopped) return follows_paused_primary() && !is_detached_;
     return concerns(last_) && (matched_ != last_.postmaster || !streams_from_primary(last_));
 }
 
 void paused_upstream::describe(postgres::observation& seen) {
     const bool is_first_stream =
         seen.core.streaming && std::exchange(streamed_, seen.postmaster) != seen.postmaster;
+    if (!follows_paused_primary() || seen.postmaster != 0) {
+        primary_instance_.clear();
+        primary_has_stopped_ = is_detached_ = false;
+    }
+    if (primary_has_stopped_) seen.core.paused_primary = wal_match::awaited;
     if (!concerns(seen)) {
         // A standby that does not answer for a moment is judged by its walreceiver afterwards.
         if (seen.core.state == server_state::unknown) return;
@@ -85,8 +96,27 @@ task<result<void>> paused_upstream::find_match(postgres::observation seen) {
     co_return result<void>();
 }
 
+// Not earlier than necessary, because an operator may be working in the data directory.
+task<void> paused_upstream::detach_stopped() {
+    if (!primary_has_stopped_) {
+        const auto primary = co_await identify_server(
+            context_.host.conninfo.upstream(context_.cluster.state()->leader));
+        // A daemon that has never seen the stream cannot tell which server that came from.
+        if (primary && primary_instance_.empty() && streamed_ != 0)
+            primary_instance_ = primary->instance;
+        primary_has_stopped_ = !primary || primary->instance != primary_instance_;
+        if (primary_has_stopped_) observe_();
+    } else if (last_.core.paused_primary == wal_match::awaited) {
+        const change_server detach{.what = change_server::kind::detach};
+        const auto done = co_await context_.cluster.request(detach, match_limit);
+        is_detached_ = done.has_value();
+    }
+    not_before_ = platform::boot_now() + match_interval;
+}
+
 task<void> paused_upstream::compare() {
     if (!is_due()) co_return;
+    if (last_.core.state == server_state::stopped) co_return co_await detach_stopped();
     const postgres::observation seen = last_;
     // Recovery does not continue into another history, even if that has reached pg_wal.
     const wal_position replayed{seen.timeline, seen.replay};

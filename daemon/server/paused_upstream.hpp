@@ -25,10 +25,12 @@ public:
     void describe(postgres::observation& seen);
 
 private:
+    [[nodiscard]] bool follows_paused_primary() const;
     [[nodiscard]] bool concerns(const postgres::observation& seen) const;
     [[nodiscard]] bool streams_from_primary(const postgres::observation& seen) const;
     [[nodiscard]] bool is_due() const;
     task<void> compare();
+    task<void> detach_stopped();
     task<result<void>> find_match(postgres::observation seen);
 
     postgres::local_server& server_;
@@ -42,6 +44,11 @@ private:
     std::string why_not_{};
     std::optional<postgres::wal_fingerprint> replayed_{};
     boot_time not_before_{};
+
+    // While this server is stopped. A start by hand would stream from the configured upstream.
+    std::string primary_instance_{};  // the first that has answered
+    bool primary_has_stopped_ = false;
+    bool is_detached_ = false;
 };
 
 }  // namespace repld

@@ -105,6 +105,9 @@ server_requests::decision server_requests::decide(const change_server& r,
             if (runs) return refuse("It is already running.");
             return state == server_state::orphaned ? decision{} : decision{start_primary{}};
         case kind::detach:
+            // R34: for its next start.
+            if (state == server_state::stopped && server_.paused_primary == wal_match::awaited)
+                return {freeze_server{}};
             if (state != server_state::standby || standing_.leads())
                 return refuse("It is not running as a standby.");
             return {freeze_server{}};
