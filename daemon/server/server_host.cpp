@@ -435,6 +435,11 @@ task<server_task_done> server_host::one(verify_wal t) {
 
 task<server_task_done> server_host::one(shut_down_server t) {
     if (t.restarts) server_.start_by_restart();
+    // R58: any other stop of the primary is announced, or happens in a pause.
+    const cluster_service& cluster = context_.cluster;
+    if (cluster.leads() && !cluster.state()->paused &&
+        !last_.core.shutting_down.contains(cluster.id()))
+        unlogged_.give_up(last_.postmaster);
     const auto mode = t.immediate ? postgres::stop_mode::immediate : postgres::stop_mode::fast;
     co_return outcome(co_await server_.stop(mode, t.stall_limit));
 }

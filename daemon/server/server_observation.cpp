@@ -135,7 +135,7 @@ task<postgres::observation> server_host::look() {
         if (seen.core.state == server_state::stopped || seen.core.state == server_state::orphaned)
             seen.core.keeps_unlogged = co_await unlogged_.has_rows();
         else
-            unlogged_.forget();
+            unlogged_.see_running(seen.postmaster);
         for (const auto& wait : seen.cancelled_waits) context_.events.record(cancelled(wait));
         seen.core.upstream = context_.whose_server(seen.primary_conninfo);
         co_await gaps_.describe(seen);

@@ -91,7 +91,7 @@ task<std::set<std::string>> find_unlogged_rows(node_services node) {
 
 task<bool> unlogged_at_rest::has_rows() {
     const cluster_state* const state = cluster_.state();
-    if (state == nullptr || state->leader != cluster_.id() ||
+    if (state == nullptr || state->leader != cluster_.id() || given_up_ != 0 ||
         postgres::accepts_unlogged_loss(host_.config.postgres->accept_differences))
         co_return false;
     const bool leads = cluster_.leads();
@@ -102,7 +102,7 @@ task<bool> unlogged_at_rest::has_rows() {
     // In doubt a failover goes ahead, but a start as a standby waits.
     if (!is_clean) co_return has_pages_.value_or(!leads);
     if (!*is_clean) {
-        forget();
+        has_pages_.reset();
         co_return false;
     }
     if (!has_pages_) {

@@ -25,14 +25,20 @@ public:
 
     // Precondition: no postmaster runs.
     task<bool> has_rows();
-    // The server has run since.
-    void forget() { has_pages_.reset(); }
+    // The server is not at rest. `postmaster` may be 0.
+    void see_running(pid_t postmaster) {
+        has_pages_.reset();
+        if (postmaster != 0 && postmaster != given_up_) given_up_ = 0;
+    }
+    // An operator is stopping that postmaster to cause a failover.
+    void give_up(pid_t postmaster) { given_up_ = postmaster; }
 
 private:
     postgres::local_server& server_;
     const cluster_service& cluster_;
     const host_service& host_;
     std::optional<bool> has_pages_;
+    pid_t given_up_ = 0;
 };
 
 }  // namespace repld
