@@ -131,12 +131,25 @@ def test_systemctl_restart_of_the_primary_is_a_switchover(cluster):
 def test_primary_with_an_unfit_standby_is_restarted_in_place(cluster, command):
     primary, began, rules = cluster.primary(), time.monotonic(), f"/etc/postgresql/{PG}/main/pg_hba.conf"
     timeline = sql(primary, "select left(pg_walfile_name(pg_current_wal_lsn()), 8)")
-    sql(primary, "create unlogged table carts as select generate_series(1, 100)")
     primary.run(f"echo 'host shop app 192.0.2.0/24 scram-sha-256' >> {rules}")
     primary.run(command)
     primary.run(f"sed -i '/^host shop app/d' {rules}")
     assert cluster.wait_healthy() is primary and runs_installed_binary(primary)
     assert sql(primary, "select left(pg_walfile_name(pg_current_wal_lsn()), 8)") == timeline
+    assert cluster.outcome_since(began).lost == 0
+
+
+@with_all
+@pytest.mark.parametrize("how", ["systemctl", "reboot"])
+def test_an_orderly_restart_keeps_unlogged_tables(cluster, how):
+    primary, began = cluster.primary(), time.monotonic()
+    sql(primary, "create unlogged table carts as select generate_series(1, 100)")
+    if how == "reboot":
+        primary.power_off()
+        primary.boot()
+    else:
+        primary.run(f"systemctl restart {UNIT}")
+    assert cluster.wait_healthy() is primary
     assert sql(primary, "select count(*) from carts") == [(100,)] and cluster.outcome_since(began).lost == 0
     sql(primary, "drop table carts")
 
@@ -220,6 +233,8 @@ def test_slow_shutdown_checkpoint_is_not_killed(cluster, successor):
     old, standby = cluster.primary(), cluster.standby()
     # Only a shutdown checkpoint writes the buffers of an unlogged table: about 450 here.
     sql(old, "drop table if exists slow; create unlogged table slow as select generate_series(1, 100000)")
+    if successor:
+        sql(old, "alter table slow set (autovacuum_enabled = off); delete from slow")
     began = time.monotonic()
     with delayed(old, "checkpointer", "pwrite64", "25ms"):
         in_parallel([old] if successor else [old, standby], lambda host: host.power_off())
@@ -227,7 +242,7 @@ def test_slow_shutdown_checkpoint_is_not_killed(cluster, successor):
     for host in cluster.data:
         if not host.running:
             host.boot()
-    cluster.wait_healthy()
+    sql(cluster.wait_healthy(), "drop table slow")
     log = old.read(f"/var/log/postgresql/postgresql-{PG}-main.log").rsplit("checkpoint starting: shutdown", 1)[1]
     assert "checkpoint complete" in log.split("starting PostgreSQL")[0] and cluster.outcome_since(began).lost == 0
 

@@ -82,7 +82,7 @@ def test_a_host_that_shuts_down_hands_over_to_the_fit_standby(lab):
 
 def test_without_a_fit_standby_a_restart_keeps_the_primary(lab):
     primary = lab["n1"]
-    primary.sql("create unlogged table carts as select generate_series(1, 100)")
+    primary.sql("create unlogged table carts (n int)")   # with rows it would keep the primary by itself
     differences = primary.replctl("cluster", "diff", form="json").json
     assert {d["kind"] for d in differences["differences"]} == {"unlogged"} and differences["fitness"]["n2"] == "drawback"
     admit(primary)
@@ -93,7 +93,6 @@ def test_without_a_fit_standby_a_restart_keeps_the_primary(lab):
     primary.replctl("node", "prepare-stop", "--pid", str(primary.postmaster()))
     wait_for(lambda: lab.primaries(), 30, "a primary")
     assert lab.primary() is primary and primary.value("select pg_postmaster_start_time()") != started
-    assert primary.value("select count(*) from carts") == 100
     assert primary.value("select timeline_id from pg_control_checkpoint()") == 1
 
 

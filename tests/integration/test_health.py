@@ -126,7 +126,8 @@ def test_subscription_and_local_commits_are_reported(synchronous_trio):
     lab = synchronous_trio
     primary, standby = lab.primary(), standbys(lab)[0]
     # The publisher need not exist for this: the address is a socket directory of the lab that nothing listens in.
-    primary.sql(f"create subscription feed connection 'host={primary.dir}/none' publication p with (connect = false)")
+    primary.sql(f"create subscription feed connection 'host={primary.dir}/none' publication p"
+                " with (connect = false, synchronous_commit = local)")
     primary.sql("alter subscription feed enable")
     with appended(standby, "synchronous_commit = local\n"):
         expect_problem(lab, primary, "subscription feed")

@@ -135,7 +135,7 @@ def blocked_replay(lab):
 @cause
 def asynchronous_subscription(lab):
     n1 = lab["n1"]
-    n1.sql(f"create subscription feed connection 'host={n1.dir}/none' publication p with (connect = false)")
+    n1.sql(f"create subscription feed connection 'host={n1.dir}/none' publication p with (connect = false, synchronous_commit = local)")
     n1.sql("alter subscription feed enable")
     yield
     for statement in ("alter subscription feed disable", "alter subscription feed set (slot_name = none)", "drop subscription feed"):

@@ -35,6 +35,7 @@ def slow_shelf():
 def primary_and_standbys(trio):
     """The standby that a failover prefers comes first."""
     primary = trio.primary()
+    primary.sql("drop table if exists lab_dirty")   # its rows would keep the primary across a stop
     yield primary, *(host for host in trio.data_hosts() if host is not primary)
     slow_disk.restore(trio)
 

@@ -109,6 +109,7 @@ void world::fault_begins(std::uint32_t index) {
         case fault_kind::owners_list: return set_owners_list(f.a);
         case fault_kind::expect_commits:
         case fault_kind::expect_copies: return expect(f, true);
+        case fault_kind::unlogged_rows: return fill_unlogged(f.amount != 0);
         case fault_kind::count_: return;
     }
 }

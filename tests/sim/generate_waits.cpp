@@ -157,6 +157,24 @@ void aim_at_hung_standby(schedule& s, dice& d) {
     put_until(s, k::expect_copies, 42s, 44s);
 }
 
+// The primary's host is back in time. The others stay up, or go down before or after it.
+void aim_at_unlogged_reboot(schedule& s, dice& d) {
+    use_default_mode(s);
+    s.settings.synchronous = d.percent(70) ? 1 : 0;
+    s.settings.primary_wait = 30s;
+    put(s, 500ms, k::unlogged_rows).amount = 1;
+    put(s, 4s, k::shut_down, 1).amount = d.between(500, 9000);
+    for (node_id id = 2; id <= s.hosts.size(); ++id)
+        if (d.percent(40))
+            put(s, 4s + (d.percent(50) ? d.ms(1000, 2000) : -d.ms(500, 2000)), k::shut_down, id)
+                .amount = d.between(3000, 9000);
+    put(s, 20s, k::stop_drained, 1);
+}
+
+void add_unlogged_rows(schedule& s, dice&) {
+    put(s, 500ms, k::unlogged_rows);
+}
+
 mix aimed(std::string_view name, std::string_view meaning, std::vector<topology> on,
           void (*aim)(schedule&, dice&)) {
     return {name, meaning, std::move(on), {}, 0, 0, 100, 0, aim, false};
@@ -204,8 +222,30 @@ std::vector<mix> wait_mixes() {
               aim_at_adoption),
         aimed("disk_stall", "the primary's disk stalls for less than recovery_limit", pair,
               aim_at_disk_stall),
-        aimed("hung_standby", "a standby hangs under a healthy primary", pair,
-              aim_at_hung_standby)};
+        aimed("hung_standby", "a standby hangs under a healthy primary", pair, aim_at_hung_standby),
+        aimed("unlogged_reboot", "a primary with unlogged rows is rebooted in order", small,
+              aim_at_unlogged_reboot),
+        {"unlogged",
+         "primaries with unlogged rows are shut down, cut off and replaced",
+         {topology::two_and_witness, topology::three, topology::four_and_witness},
+         {{k::shut_down, 12},
+          {k::cut_node, 6},
+          {k::partition, 4},
+          {k::reboot, 3},
+          {k::kill_daemon, 2},
+          {k::stop_daemon, 2},
+          {k::kill_postmaster, 2},
+          {k::failing_promotion, 1},
+          {k::set_synchronous, 2},
+          {k::pause_cluster, 1},
+          {k::resume_cluster, 1},
+          {k::switchover, 2}},
+         2,
+         8,
+         60,
+         40,
+         add_unlogged_rows,
+         false}};
 }
 
 }  // namespace repld::sim

@@ -33,6 +33,18 @@ std::vector<mutant> wait_mutants() {
             rule::stall_is_no_hang, "disk_stall"),
         row("hung_standby_stays", "R15: a hung standby is restarted under a healthy primary",
             rule::hung_standby_restarted, "hung_standby"),
+        row("unlogged_emptied", "R58: the last primary is not started as a standby",
+            rule::unlogged_kept, "unlogged_reboot", checker::p2_lost_write),
+        row("unlogged_not_awaited", "R58: the others wait for a primary with unlogged rows",
+            rule::unlogged_awaited, "unlogged_reboot", checker::p2_lost_write),
+        mutant{"replaced_primary_resumes",
+               "R58: a primary resumes only if no other node has led since",
+               {rule::resumes_own_history},
+               {},
+               {"unlogged"},
+               {checker::p2_lost_write, checker::p1_writers, checker::p5_not_healed,
+                checker::not_rejoined},
+               2000},
     };
 }
 

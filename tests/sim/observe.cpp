@@ -102,6 +102,7 @@ server_observation world::look_at(host& h) {
     if (seen.system_identifier == 0 && h.daemon.core && !has_quirk(h, quirk::volume_missing))
         seen.system_identifier = h.daemon.core->durable().data_identifier();
     seen.fit = h.arranged.fit;
+    seen.keeps_unlogged = keeps_unlogged(h);
     seen.holds_pause = h.arranged.holds_pause;
     const cluster_state* known = h.daemon.core ? h.daemon.core->state() : nullptr;
     if ((pg.is == condition::stopped || pg.is == condition::starting) && !h.daemon.leads &&

@@ -109,6 +109,7 @@ enum class fault_kind {
     owners_list,     // the primary's owner makes commits wait for a, with a list of their own
     expect_commits,  // a writable primary acknowledges a commit at least every `amount` ms
     expect_copies,   // a standby confirms every commit
+    unlogged_rows,   // R58: every primary has some from now on; `amount` 1: none may be lost
     count_
 };
 

@@ -48,6 +48,7 @@ void world::start_server(host& h) {
     if (h.daemon.task.active) avoid_archive(h);
     pg.stuck = pg.stopped_by_hand = false;
     pg.is = condition::starting;
+    pg.unlogged_rows = pg.unlogged_rows && pg.shut_down && !pg.standby_signal;
     pg.shut_down = false;
     pg.becomes_primary = !pg.standby_signal;
     ++pg.serial;
@@ -123,6 +124,7 @@ void world::server_up(host& h, const entry& e) {
 void world::becomes_writable(host& h) {
     server_model& pg = h.pg;
     pg.was_primary = true;
+    open_unlogged(h);
     pg.reads_archive = false;  // until it streams again
     pg.writable_since = now_;
     pg.stop_checkpoint_written = false;
@@ -141,7 +143,7 @@ bool world::holds_lease(const host& h) const {
 
 // R32: asked before every start that is not the daemon's own.
 void world::boot_server(host& h) {
-    if (h.pg.is != condition::stopped || !may_start(h)) return;
+    if (h.pg.is != condition::stopped || !may_start(h) || start_is_refused(h)) return;
     if (!weak(weakness::no_boot_rule) && !holds_lease(h)) h.pg.standby_signal = true;
     tell(h.name, h.pg.standby_signal ? "PostgreSQL is started, as a standby"
                                      : "PostgreSQL is started, as the primary it was");

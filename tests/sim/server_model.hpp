@@ -83,6 +83,7 @@ struct data_image {
     timeline_id strayed = 0;      // as its mark says
     node_id stranger = 0;         // the upstream that gave it the WAL of a promotion by hand
     bool shut_down = false;       // pg_control: cleanly, as a primary
+    bool unlogged_rows = false;   // any recovery removes them
     wal_place shutdown_end;       // of the last time that it was
     bool overflowed = false;      // its WAL has no complete list of running transactions
     bool reads_archive = true;    // restore_command

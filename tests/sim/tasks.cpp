@@ -47,6 +47,7 @@ void world::finish_task(host& h, bool ok, std::string text, std::optional<wal_po
     done.untouched = untouched;
     done.salvaged = salvaged;
     done.cloned = h.daemon.task.cloned;
+    done.keeps_unlogged = h.pg.is == condition::stopped && keeps_unlogged(h);
     end_task(h);
     feed(h, done);
 }

@@ -164,7 +164,10 @@ void world::go_on(host& h, const restart_server& t) {
             if (pg.is == condition::primary) return finish_task(h, true, "");
             kill_server(h);
             return next_stage(h, 1, h.chance.between(milliseconds(3), milliseconds(10)));
-        case 1: start_server(h); return next_stage(h, 2, milliseconds(10));
+        case 1:
+            if (keeps_unlogged(h)) pg.standby_signal = false;
+            start_server(h);
+            return next_stage(h, 2, milliseconds(10));
         default: break;
     }
     if (pg.is == condition::primary) return finish_task(h, true, "");

@@ -90,6 +90,7 @@ constexpr std::array<fault_form, static_cast<std::size_t>(k::count_)> forms{{
     {k::owners_list, "owners_list", o::node, o::none, m::none, false},
     {k::expect_commits, "expect_commits", o::none, o::none, m::milliseconds, true},
     {k::expect_copies, "expect_copies", o::none, o::none, m::none, true},
+    {k::unlogged_rows, "unlogged_rows", o::none, o::none, m::number, false},
 }};
 
 constexpr bool in_order() {

@@ -101,6 +101,7 @@ std::string machines(const fault& f) {
         case fault_kind::owners_list: return "the primary's own list makes commits wait for " + a;
         case fault_kind::expect_commits: return "no commit may wait for " + ms_text(f.amount);
         case fault_kind::expect_copies: return "a standby must confirm every commit";
+        case fault_kind::unlogged_rows: return "unlogged tables hold rows";
         case fault_kind::disk_fails: return "writes to the state file of " + a + " fail";
         case fault_kind::disk_slow:
             return "writes to the state file of " + a + " take " + ms_text(f.amount);

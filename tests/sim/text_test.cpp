@@ -65,6 +65,7 @@ TEST_CASE("random schedules set every field of the observation") {
     std::vector<mix> mixes = origin_mixes();
     mixes.push_back(*find_mix("quirks"));
     mixes.push_back(*find_mix("adoption"));
+    mixes.push_back(*find_mix("unlogged_reboot"));
     for (std::uint64_t seed = 1; seed <= 500 && !observed.all(); ++seed)
         for (const mix& m : mixes)
             observed |= run(random_schedule(seed, m), {.decisions = true}).observed;

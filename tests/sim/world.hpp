@@ -359,6 +359,12 @@ private:
     void check_commit_wait(const host& h);
     void check_second_copy(const host& h);
 
+    // --- unlogged.cpp
+    void fill_unlogged(bool must_survive);
+    void open_unlogged(host& h);
+    [[nodiscard]] bool keeps_unlogged(const host& h) const;
+    [[nodiscard]] bool start_is_refused(host& h);
+
     // --- story.cpp
     void tell(const std::string& who, std::string text);
     void tell_note(const host& h, const note& n);
@@ -420,6 +426,8 @@ private:
     std::optional<duration> longest_wait_;
     duration waits_judged_since_{};
     bool expects_copies_ = false;
+    bool has_unlogged_ = false;
+    bool expects_unlogged_ = false;
 
     // damaged_wal.cpp
     struct wal_cut {

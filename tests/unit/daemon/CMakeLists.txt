@@ -57,6 +57,7 @@ repld_unit(daemon
   slot_failover_test.cpp
   status_board_test.cpp
   status_rounds_test.cpp
+  subscriptions_test.cpp
   switchover_checks_test.cpp
   unknown_notice_test.cpp
   unwritten_events_test.cpp

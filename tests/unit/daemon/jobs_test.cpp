@@ -75,6 +75,8 @@ TEST_CASE("jobs: the situations in which those of a data node run") {
         {"fitness", "-------"},
         {"follow trials", "-------"},
         {"replaced binary restart", "-------"},
+        {"subscriptions", "-------"},
+        {"unlogged tables", "-------"},
         {"archive audit", "n------"},
         {"limit overrides", "n------"},
         {"server health", "n------"},
