@@ -58,7 +58,7 @@ def test_a_standby_outlives_more_origins_than_its_own_limit(new_lab):
     primary.replctl("cluster", "resume")
     assert lab.wait_healthy(60) is primary
     findings = primary.replctl("doctor", form="json", check=False).json["findings"]
-    assert [each["node"] for each in findings if each["check"] == "limits" and each["level"] != "ok"] == [standby.name]
+    assert [each["node"] for each in findings if each["check"] == "limits" and each["verdict"] != "ok"] == [standby.name]
 
     for number in range(11):
         primary.sql("set synchronous_commit = local; select pg_replication_origin_create(%s), pg_replication_origin_advance(%s, '0/1')",

@@ -13,13 +13,20 @@ constexpr std::uint64_t end_of_dead = 6000;  // by node 1, when its server died
 constexpr std::uint64_t much_unsent = 100ULL << 20U;
 
 // Node 2, which has everything up to 5000, hears of the death and is about to win.
-void stand_after_release(lone_node& n, std::optional<wal_position> end = at_lsn(end_of_dead)) {
-    n.see_standby(5000, 1);
+void stand_after_release(lone_node& n, std::optional<wal_position> end = at_lsn(end_of_dead),
+                         bool has_consumers = false) {
+    server_observation seen;
+    seen.state = server_state::standby;
+    seen.position = at_lsn(5000);
+    seen.upstream = 1;
+    seen.streaming = true;
+    seen.has_consumers = has_consumers;
+    n.see(seen);
     n.receive(1, lone_node::heartbeat_of(1, 1, 1, true));
     n.forget();
     n.receive(1, release{{1, 1}, 0, end});
     for (int i = 0; i < 100 && n.last<prevote_request>(3) == nullptr; ++i) {
-        n.see_standby(5000, 1);
+        n.see(seen);
         n.pass(10ms);
     }
     REQUIRE(n.last<prevote_request>(3) != nullptr);
@@ -129,6 +136,15 @@ TEST_CASE("R35 salvage: in synchronous mode the election does not wait for what 
     lone_node n(stored(2, value));
     stand_after_release(n);
     CHECK(n.last_task<salvage_wal>() == nullptr);
+}
+
+TEST_CASE("R35 salvage: in synchronous mode it fetches what a logical consumer may have read") {
+    cluster_state value = agreed();
+    value.sync = synchronous_set{{1, 2}, 1, {}};
+    lone_node n(stored(2, value));
+    stand_after_release(n, at_lsn(end_of_dead), true);
+    REQUIRE(n.last_task<salvage_wal>() != nullptr);
+    CHECK(n.last_task<salvage_wal>()->target == at_lsn(end_of_dead));
 }
 
 TEST_CASE("R35 salvage: what cannot be had is done without, once, and people are told") {

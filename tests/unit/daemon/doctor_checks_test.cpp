@@ -139,9 +139,22 @@ const std::vector<row> rows = {
     {2, "limits", verdict::problem,
      [](doctor_fixture& f) { f.reports[2]["server"]["limits"]["max_connections"] = 99; }},
     {2, "standbys", verdict::problem,
-     [](doctor_fixture& f) { f.reports[2]["server"]["limits"]["max_replication_slots"] = 0; }},
+     [](doctor_fixture& f) {
+         f.reports[1]["server"]["server_version"] = 180006;  // origins have their own limit
+         f.reports[2]["server"]["limits"]["max_replication_slots"] = 0;
+     }},
     {2, "standbys", verdict::warning,
-     [](doctor_fixture& f) { f.reports[2]["server"]["limits"]["max_replication_slots"] = 1; }},
+     [](doctor_fixture& f) {
+         f.reports[1]["server"]["server_version"] = 180006;
+         f.reports[2]["server"]["limits"]["max_replication_slots"] = 1;
+     }},
+    {2, "limits", verdict::warning,
+     [](doctor_fixture& f) { f.reports[2]["server"]["limits"]["max_replication_slots"] = 9; }},
+    {2, "limits", verdict::problem,
+     [](doctor_fixture& f) {
+         f.reports[1]["server"]["origins"] = 1;
+         f.reports[2]["server"]["limits"]["max_replication_slots"] = 9;
+     }},
     {2, "settings", verdict::problem,
      [](doctor_fixture& f) { f.reports[2]["server"]["next_start"]["hot_standby"] = "off"; }},
     {2, "settings", verdict::warning,

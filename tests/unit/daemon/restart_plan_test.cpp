@@ -74,6 +74,23 @@ TEST_CASE_METHOD(restart_fixture, "restart: no standby is left below the primary
     }
 }
 
+TEST_CASE_METHOD(restart_fixture, "restart: the limit on origins depends on the version") {
+    const auto blocks_on = [this](int version, const std::string& name, int origins) {
+        for (auto& [id, node] : view.nodes) {
+            node.facts.server_version = version;
+            node.facts.origins = origins;
+            node.facts.limits = {{name, 10}};
+            node.next.pending.clear();
+        }
+        set({1}, name, "30");
+        return blocks("settings");
+    };
+    CHECK(blocks_on(180000, "max_active_replication_origins", 0));
+    CHECK_FALSE(blocks_on(180000, "max_replication_slots", 1));
+    CHECK(blocks_on(170000, "max_replication_slots", 1));
+    CHECK_FALSE(blocks_on(170000, "max_replication_slots", 0));
+}
+
 TEST_CASE_METHOD(restart_fixture, "restart: cascaded standbys go first, delayed ones last") {
     view.pending_only = false;
     view.nodes[2].upstream = 3;

@@ -2,7 +2,7 @@
 
 #include "catch.hpp"
 #include "features/slots/copy_limits.hpp"
-#include "features/slots/slot_outcome.hpp"
+#include "features/slots/hold_plan.hpp"
 #include "features/slots/slot_reports.hpp"
 #include "features/slots/standby_gate.hpp"
 
@@ -456,6 +456,52 @@ TEST_CASE("R48 a logical consumer that may be ahead needs an acknowledgement") {
     CHECK(outcome_for(facts).may_skip);
     const slot_info physical = physical_slot("cdc", 5400);
     CHECK_FALSE(judge_slot("cdc", &physical, true, facts).may_skip);
+}
+
+TEST_CASE("R48 a slot that starts after its consumer's position is held") {
+    promotion_facts facts = proven_promotion();
+    facts.states["cdc"] = GENERATE(copy_state::waiting_for_consumer, copy_state::name_conflict);
+    const slot_info copy = logical_slot("cdc", 5600);
+    slot_record record;
+    add_risk(record, judge_slot("cdc", &copy, false, facts), lsn{6000}, true);
+    CHECK(record.at_risk.at("cdc").starts == lsn{5600});
+}
+
+TEST_CASE("R48 a slot is held in place unless a copy has room and loses nothing") {
+    slot_record record;
+    add_risk(record, {"cdc", slot_verdict::unknown_position, 0, false, true}, lsn{6000}, true);
+    server_slots local{.slots = {logical_slot("cdc", 5500)}, .max_slots = 4};
+    REQUIRE(plan_holds(record, local).swap == slot_names{"cdc"});
+    SECTION("no room") {
+        local.max_slots = GENERATE(1U, 3U);
+    }
+    SECTION("two-phase") {
+        local.slots[0].two_phase = true;
+    }
+    SECTION("failover") {
+        local.slots[0].failover = true;
+    }
+    SECTION("the held name is somebody else's") {
+        local.max_slots = 10;
+        local.slots.push_back(logical_slot("cdc_held", 5500));
+        CHECK_FALSE(is_held_copy(record, "cdc_held"));
+    }
+    CHECK(plan_holds(record, local).swap.empty());
+    CHECK(plan_holds(record, local).occupy == slot_names{"cdc"});
+}
+
+TEST_CASE("R48 the name of a lost slot is reserved as soon as there is room") {
+    slot_record record;
+    add_risk(record, {"cdc", slot_verdict::lost}, lsn{6000}, false);
+    CHECK(record.at_risk.empty());
+    add_risk(record, {"cdc", slot_verdict::lost}, lsn{6000}, true);
+    server_slots local{.slots = {physical_slot("repld_2", 5000)}, .max_slots = 1};
+    CHECK(plan_holds(record, local).reserve.empty());
+    local.max_slots = 10;
+    CHECK(plan_holds(record, local).reserve == slot_names{"cdc"});
+    local.slots.push_back(logical_slot("cdc", 5500));  // its consumer was faster
+    CHECK(plan_holds(record, local).occupy == slot_names{"cdc"});
+    CHECK(plan_holds(record, local).swap.empty());
 }
 
 TEST_CASE("R48 a physical slot is not intact if no walsender can serve its WAL") {
