@@ -170,12 +170,17 @@ def test_an_orphaned_slot_is_dropped(lab):
     with orphaned_slot(lab) as hint:
         lab["n1"].sql(re.search(r"SELECT .*?\)", hint)[0])
         wait_gone(lab["w"], "slots", "n1")
+        hint = hint_of(lab["w"], "slots", "n2", "pg_drop_replication_slot('cdc')")  # the placeholder
+        lab["n2"].sql(re.search(r"SELECT .*?\)", hint)[0])
+        run(lab["w"], hint_of(lab["w"], "slots", "n2", '"replctl cluster slots'), "cluster slots --acknowledge")
+        wait_gone(lab["w"], "slots", "n2")
 
 
 def test_a_switchover_returns_to_an_orphaned_slot(lab):
     n1 = lab["n1"]
     with orphaned_slot(lab):
         n1.replctl("standby", "switchover", limit=120)
+        run(n1, hint_of(lab["w"], "slots", "n1", "position"), "cluster slots --acknowledge")
         n1.sql("select pg_logical_slot_get_changes('cdc', null, null)")
         wait_gone(lab["w"], "slots", "n1")
         drop_slot(n1, "cdc")

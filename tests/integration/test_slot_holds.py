@@ -5,10 +5,10 @@ from contextlib import ExitStack
 import slotted
 from conftest import needs_postgres
 from lab import processes
-from lab.consumers import OffsetConsumer, consume_until, copies, slot_names, wait_for_copies
+from lab.consumers import OffsetConsumer, consume_until, slot_names, wait_for_copies
 from lab.host import Host
 from lab.lab import holds_for, wait_for
-from slotted import USABLE, acknowledge, all_intact, at_risk, build, changes, promoted, standbys, switch_over
+from slotted import USABLE, acknowledge, all_intact, at_risk, build, promoted, standbys, switch_over
 
 invariants = slotted.invariants
 
@@ -78,8 +78,6 @@ def test_a_two_phase_slot_is_held_through_a_switchover_and_keeps_its_transaction
     old = lab.primary()
     old.sql("select pg_create_logical_replication_slot('cdc', 'test_decoding', false, true)")
     consume_until(old, "cdc", *USABLE)
-    old.replctl("cluster", "restart", "--pending", limit=300)
-    wait_for(lambda: old.sql("checkpoint") or changes(old, "cdc") is not None and set(copies(old).values()) == {"ready"}, 60, "copies")
     new = promoted(lab, Host.power_off)[0]
     new.sql("begin; insert into items values (-1); prepare transaction 'open'", deadline=30)
 
