@@ -24,6 +24,7 @@ public:
         return seen.postmaster == checked_;
     }
     [[nodiscard]] bool is_due(const postgres::observation& seen) const;
+    void forget() { checked_ = 0; }
     // It has a new upstream, and needs a moment to stream.
     void postpone();
     // Fails only if the WAL certainly differs.

@@ -153,6 +153,8 @@ task<postgres::observation> server_host::look() {
         missing_.forget();
     seen.core.lacks = missing_.up_to();
     paused_upstream_.describe(seen);
+    // The pause may end without a match.
+    if (seen.core.paused_primary == wal_match::awaited) origin_.forget();
     const bool at_rest = !tasks_.changes_server() && !is_lent;
     if (left_wal_.look(seen.core, at_rest)) async::spawn(executor_, search_left_wal());
     seen.core.operation_runs = context_.operations.current() != nullptr;
