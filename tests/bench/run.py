@@ -13,6 +13,7 @@
     fence   the primary's daemon is killed and stays dead: how long its server lives
     reactions   gaps when a standby fails or a host shuts down; fencing a standby promoted by hand; hooks; health checks
     sync    pgbench in synchronous mode beside the same names set by hand
+    subscription   how fast the cluster applies a backlog as a subscriber, with synchronous_commit raised and declined
     by_hand   as floor, for a switchover: a fast stop, then pg_ctl promote to the first write
     switchover, pgbench   a planned switchover, with one writer alone and under pgbench
     pooler  the same through PgBouncer, by repld and by hand: longest latency, failed transactions
@@ -40,7 +41,7 @@ sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 from bench import (  # noqa: E402
     archive_gate, bad_night, clients, cost, distance, failover, fencing, floor, growth, latency, lost, major, phases, poolers, reactions,
-    repair, rewind, slots, switchover, synchronous, witness)
+    repair, rewind, slots, subscription, switchover, synchronous, witness)
 from bench.report import Report  # noqa: E402
 from lab import sandbox  # noqa: E402
 from lab.lab import Lab, find_program  # noqa: E402
@@ -48,7 +49,7 @@ from lab.network import Skipped  # noqa: E402
 
 # Each builds several labs.
 WITH_OWN_LABS = {"distance": distance.distance, "side_by_side": distance.side_by_side, "bad_archive": archive_gate.bad_archives,
-                 "archive_replay": archive_gate.replay, "clients": clients.outages}
+                 "archive_replay": archive_gate.replay, "clients": clients.outages, "subscription": subscription.cost}
 MEASURES = {"floor": floor.crash, "by_hand": floor.by_hand, "kill": failover.kill, "cut": None, "fence": fencing.fence,
             "kill_large": failover.kill_large, "sync": synchronous.overhead, "reactions": reactions.measure,
             "switchover": switchover.idle, "pgbench": switchover.loaded, "pooler": poolers.switchover,

@@ -162,3 +162,7 @@ new_cluster:
   - test_new_cluster.py::test_latest_does_not_follow_a_test_restore
 restore_timelines:
   - test_restore_timelines.py::test_a_time_in_the_replaced_history
+# Rows that synchronous commits do not cover by themselves.
+other_rows:
+  - test_subscriptions.py::test_a_partition_loses_no_row
+  - test_unlogged.py::test_a_reboot[sync]
