@@ -3,8 +3,9 @@ import pytest
 
 from conftest import SETTINGS, needs_product
 from lab.lab import wait_for
+from lab.manual import example
 
-DECLINE = "alter database postgres set repld.asynchronous_subscriptions = 'feed'"
+DECLINE = example("logical-slots.md#the-cluster-as-a-subscriber").replace("shop", "postgres").replace("audit_", "fe")
 
 
 @pytest.fixture(name="lab")

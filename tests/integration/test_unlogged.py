@@ -8,6 +8,7 @@ import pytest
 from conftest import MODES, SETTINGS, Shelf, needs_product
 from lab import settings
 from lab.lab import wait_for
+from lab.manual import example
 
 ROWS = 5000
 
@@ -150,7 +151,8 @@ def test_a_reboot_switches_over_if_nothing_has_to_be_kept(lab, why):
     if why == "no_rows":
         old.sql("delete from carts")
     else:
-        settings.write_file(accepting.config, settings.repld_text(accepting).replace("postgres:\n", "postgres:\n  accept_differences: [unlogged]\n"))
+        section = example("restart.md#unlogged-tables").strip() + "\n"
+        settings.write_file(accepting.config, settings.repld_text(accepting).replace("postgres:\n", section))
         accepting.daemon.send_signal(signal.SIGHUP)
         wait_for(lambda: not states_outage(lab["w"]), 40, "whatif no longer states it")
     shut_down(old)
