@@ -32,7 +32,7 @@ bool is_commit_record(const postgres::wal_record& record) {
            (operation == 0 || operation == commit_prepared);
 }
 
-// `other`: the file has a commit from `from` on.
+// `other`: the file has a commit from `from` on. `half`: it has no record, like an error page.
 result<archived_copy> judge_left(wal_position from, std::uint64_t size,
                                  const std::filesystem::path& got) {
     const platform::unique_fd file(::open(got.c_str(), O_RDONLY | O_CLOEXEC));
@@ -41,12 +41,13 @@ result<archived_copy> judge_left(wal_position from, std::uint64_t size,
                ::pread(file.get(), into.data(), into.size(), static_cast<off_t>(at.value % size)) ==
                    ssize_t{postgres::wal_page_size};
     };
-    bool found = false;
+    archived_copy found = archived_copy::half;
     postgres::read_records(pages, from, size, [&](const postgres::wal_record& record) {
-        found = record.start >= from.end && is_commit_record(record);
-        return !found;
+        const bool is_left = record.start >= from.end && is_commit_record(record);
+        found = is_left ? archived_copy::other : archived_copy::same;
+        return !is_left;
     });
-    return found ? archived_copy::other : archived_copy::same;
+    return found;
 }
 
 }  // namespace
@@ -81,10 +82,14 @@ void left_archive::record(const promotion& of) {
 // Nothing: the archive has not answered.
 task<std::optional<bool>> left_archive::has_later_commit(promotion of, std::string command) {
     const std::uint64_t size = last_.wal_segment_size;
-    // restore_command fails alike for a missing file and in an outage.
-    const auto answers = co_await archive_has(server_, command, postgres::history_name(of.timeline),
-                                              left_probe_limit);
     postgres::wal_segment segment = postgres::segment_of(of.fork.timeline, of.fork.end, size);
+    // restore_command fails alike for a missing file and in an outage.
+    std::vector<std::string> known{
+        postgres::segment_name({segment.timeline, segment.number - 1}, size),
+        postgres::history_name(of.timeline)};
+    if (segment.timeline > 1) known.push_back(postgres::history_name(segment.timeline));
+    const auto answers =
+        co_await archive_answers(server_, command, std::move(known), left_probe_limit);
     for (unsigned seen = 0, misses = 0; misses < left_misses_max; ++segment.number) {
         const lsn start = postgres::segment_start(segment.number, size);
         copy_judge judge = std::bind_front(
@@ -98,7 +103,8 @@ task<std::optional<bool>> left_archive::has_later_commit(promotion of, std::stri
         }
         // The former primary has archived it, and nothing shows that it has no commit.
         if (start < of.known) co_return true;
-        if (!found.absent || !answers.value_or(false)) co_return std::nullopt;
+        const bool is_missing = found.absent || found.is == archived_copy::half;
+        if (!is_missing || !answers.value_or(false)) co_return std::nullopt;
         ++misses;
     }
     co_return false;

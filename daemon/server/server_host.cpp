@@ -338,7 +338,7 @@ task<server_task_done> server_host::one(promote_server t) {
         context_.events.record(wal_not_replayed(promoted->fork, own.complete));
     if (postgres::may_lack_commits(own) && context_.cluster.state()->tainted != promoted->parent)
         left_archive_.promoted(promoted->timeline, {promoted->parent, promoted->fork},
-                               postgres::known_archive_end(own));
+                               postgres::reported_end(own));
     // pg_rewind of other nodes needs a checkpoint on the new timeline. It is written in the
     // background: clients come first.
     async::spawn(executor_, after_promotion());

@@ -33,13 +33,6 @@ bool is_tainted(const gate_facts& facts, timeline_id timeline) {
     return timeline == facts.state.tainted && !facts.restores_backup;
 }
 
-lsn reported_end(const promotion_facts& facts) {
-    if (facts.segment_size == 0) return {};
-    const auto last = parse_segment_name(facts.reported, facts.segment_size);
-    if (!last || last->timeline != facts.end.timeline) return {};
-    return segment_start(last->number + 1, facts.segment_size);
-}
-
 gate_verdict reject_file(std::string why) {
     return {fetch_outcome::rejected, std::move(why)};
 }
@@ -131,16 +124,17 @@ bool retries(const gate_facts& facts, const fetch_record& fetch) {
            fetch.outcome == fetch_outcome::failed && fetch.slowest != duration::zero();
 }
 
+lsn reported_end(const promotion_facts& facts) {
+    if (facts.segment_size == 0) return {};
+    const auto last = parse_segment_name(facts.reported, facts.segment_size);
+    if (!last || last->timeline != facts.end.timeline) return {};
+    return segment_start(last->number + 1, facts.segment_size);
+}
+
 bool may_use_archive(const promotion_facts& facts) {
     if (facts.segment_size == 0) return false;
     // The archive may have what damage has taken from every member.
     return reported_end(facts) > facts.end.end || may_lack_commits(facts);
-}
-
-lsn known_archive_end(const promotion_facts& facts) {
-    if (!facts.archive_has_more) return reported_end(facts);
-    const segment_number next = facts.end.end.value / facts.segment_size + 1;
-    return std::max(reported_end(facts), segment_start(next, facts.segment_size));
 }
 
 gate_state during_promotion(const promotion_facts& facts, boot_time now, duration primary_wait) {
@@ -148,10 +142,13 @@ gate_state during_promotion(const promotion_facts& facts, boot_time now, duratio
     state.limit_until = boot_time::max();
     extend_wait(state, now, primary_wait);
     state.wait_from = now;
-    state.reported = reported_end(facts);
-    state.archived = known_archive_end(facts);
+    state.archived = state.reported = reported_end(facts);
     // The archive can only repair WAL that has yet to be replayed.
     if (facts.complete > facts.replayed) state.limit = facts.complete;
+    if (facts.archive_has_more) {
+        const segment_number next = facts.end.end.value / facts.segment_size + 1;
+        state.archived = std::max(state.archived, segment_start(next, facts.segment_size));
+    }
     // A slow archive does not answer the probe in time.
     const bool may_have_more = facts.relies_on_archive || state.archived > facts.end.end;
     if (facts.archive_has_more || (may_lack_commits(facts) && may_have_more))

@@ -76,8 +76,8 @@ struct promotion_facts {
 }
 // Whether to ask the archive for the segment at `end`, which answers `archive_has_more`.
 [[nodiscard]] bool may_use_archive(const promotion_facts& facts);
-// The end of the segments that the archive is known to have.
-[[nodiscard]] lsn known_archive_end(const promotion_facts& facts);
+// The end of `reported`. Invalid: there is none on this timeline.
+[[nodiscard]] lsn reported_end(const promotion_facts& facts);
 // The limit and the wait of that promotion. The other members have their defaults.
 [[nodiscard]] gate_state during_promotion(const promotion_facts& facts, boot_time now,
                                           duration primary_wait);
