@@ -14,6 +14,7 @@
 #include "config/loader.hpp"
 #include "instances.hpp"
 #include "platform/os_error.hpp"
+#include "postgres/archive/archive_status.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/format/member_mark.hpp"
@@ -158,8 +159,10 @@ private:
         const auto strayed = postgres::mark_as_standby(found_.data_directory, std::nullopt);
         if (!strayed) return strayed.error();
         if (auto gone = postgres::drop_unborn_timelines(found_.data_directory); !gone) return gone;
-        if (has_daemon_ && config_)
-            static_cast<void>(install_gate().has_value());  // no reason to keep the server down
+        if (has_daemon_ && config_) {  // neither is a reason to keep the server down
+            static_cast<void>(install_gate().has_value());
+            static_cast<void>(postgres::withhold_backlog(found_.data_directory).has_value());
+        }
         if (!*strayed) return {};
         found_.reason +=
             "; it was started as a primary without being elected and must be re-cloned";

@@ -31,12 +31,6 @@ bool is_as_good(archived_copy there, const std::string& name, timeline_id living
            (there == archived_copy::other && timeline && *timeline < living);
 }
 
-// Not every tool hands out the other kinds of files. A backup label is named after a segment.
-std::string fetchable_name(const std::string& archived) {
-    constexpr std::size_t segment_name_length = 24;
-    return archived.ends_with(".partial") ? "" : archived.substr(0, segment_name_length);
-}
-
 }  // namespace
 
 archive_keeper::archive_keeper(const node_services& node)
@@ -46,16 +40,22 @@ archive_keeper::archive_keeper(const node_services& node)
       server_(local_.instance()),
       archiver_(node),
       store_(node),
-      leftovers_(node, archiver_, store_, known_) {}
+      leftovers_(node, archiver_, store_, known_),
+      proof_(node, archiver_, store_) {}
 
 void archive_keeper::add_jobs(scheduler& jobs) {
-    jobs.add({.name = "archive history and leftovers",
-              .runs_in = situation::any,
-              .interval = [this] { return pause_; },
-              // A new primary has its files archived at once.
-              .trigger = [this] { return archiver_.serves_writes() != led_; },
-              .prepare = [this] { return recall(); },
-              .run = [this] { return serve(); }});
+    jobs.add(
+        {.name = "archive history and leftovers",
+         .runs_in = situation::any,
+         .interval = [this] { return pause_; },
+         // A new primary has its files archived at once, and a standby withholds its own.
+         .trigger = [this] { return archiver_.serves_writes() != led_ || followed() != followed_; },
+         .prepare = [this] { return recall(); },
+         .run = [this] { return serve(); }});
+}
+
+timeline_id archive_keeper::followed() const {
+    return local_.last().has_archiving() ? leftovers_.current_timeline() : 0;
 }
 
 task<bool> archive_keeper::complete(duration limit) {
@@ -109,8 +109,13 @@ task<void> archive_keeper::serve() {
     pause_ = archive_pause::soon;
     forget_other_data();
     led_ = archiver_.serves_writes();
+    followed_ = followed();
     if (busy_) co_return;
     const turn mine(*this);
+    if (local_.last().core.state != server_state::primary)
+        has_released_ = false;
+    else if (!has_released_ && (led_ || cluster_.state() == nullptr || cluster_.state()->paused))
+        has_released_ = co_await leftovers_.release();
     if (led_)
         pause_ = co_await serve_primary();
     else
@@ -158,7 +163,7 @@ task<duration> archive_keeper::serve_primary() {
     archive_step step = archiver_.order.next(*seen);
     if (step.what == archive_step::act::nothing) {
         known_ = living;
-        co_await prove_fetchable();
+        co_await proof_.run();
         if (!foreign_.is_due(living)) co_return archive_pause::seldom;
         std::string command = co_await archiver_.restore_command();
         co_await foreign_.look(server_, std::move(command), living);
@@ -167,7 +172,7 @@ task<duration> archive_keeper::serve_primary() {
     // Settling the history files of many earlier timelines can take minutes.
     if (step.what == archive_step::act::wait &&
         postgres::is_own_segment(archiver_.facts().archived, living))
-        co_await prove_fetchable();
+        co_await proof_.run();
     if (step.what == archive_step::act::compare) {
         const auto same = co_await inquire(step.name);
         if (same || !step.rest) archiver_.order.compared(step.name, same.value_or(false));
@@ -181,26 +186,6 @@ task<duration> archive_keeper::serve_primary() {
     }
     if (step.what != archive_step::act::wait) co_await carry_out(std::move(step), living);
     co_return pause;
-}
-
-// archive_command may discard its files, or store them where restore_command does not look.
-task<void> archive_keeper::prove_fetchable() {
-    std::string name = fetchable_name(archiver_.facts().archived);
-    if (name.empty() && reign_ > 1) name = postgres::history_name(reign_);
-    if (is_readable() || name.empty() || platform::boot_now() < fetch_again_) co_return;
-    // A backup server may need a moment, so the newest file might never be there.
-    if (std::string earlier = std::exchange(unfetched_, name); !earlier.empty())
-        name = std::move(earlier);
-    std::string command = co_await archiver_.restore_command();
-    const auto there =
-        co_await archive_has(server_, std::move(command), std::move(name), archive_look_limit);
-    if (there.value_or(false)) {
-        fetchable_with_ = archiver_.facts().command;
-        unfetched_.clear();
-    } else {
-        fetch_pause_ = std::min<duration>(2 * fetch_pause_, 30s);
-        fetch_again_ = platform::boot_now() + fetch_pause_;
-    }
 }
 
 // An archive that works takes a history file within milliseconds. A refusal shows later.

@@ -13,6 +13,7 @@
 #include "core/cluster_state.hpp"
 #include "core/time.hpp"
 #include "core/types.hpp"
+#include "features/archive/archive_proof.hpp"
 #include "features/archive/archive_record.hpp"
 #include "features/archive/leftover_wal.hpp"
 #include "node/scheduler.hpp"
@@ -48,8 +49,8 @@ public:
     // then. The result names those files; empty: there are none.
     task<std::string> finish(duration limit);
 
-    // restore_command has fetched a file of the present archive_command.
-    [[nodiscard]] bool is_readable() const { return fetchable_with_ == archiver_.facts().command; }
+    [[nodiscard]] bool is_readable() const { return proof_.is_readable(); }
+    [[nodiscard]] archive_proof& proof() { return proof_; }
     [[nodiscard]] local_archiver& archiver() { return archiver_; }
     [[nodiscard]] archive_store& store() { return store_; }
 
@@ -65,10 +66,10 @@ private:
     // The first pause while the archiver works on a file that it was offered.
     static constexpr duration shortest_wait = std::chrono::milliseconds(20);
 
+    [[nodiscard]] timeline_id followed() const;
     task<void> recall();
     task<void> serve();
     task<duration> serve_primary();
-    task<void> prove_fetchable();
     duration patience_for(const postgres::archive_step& step);
     void forget_other_data();
     task<void> carry_out(postgres::archive_step step, timeline_id living);
@@ -85,16 +86,14 @@ private:
     timeline_id known_ = 0;
     std::uint64_t known_of_ = 0;  // its data
     leftover_wal leftovers_;
+    archive_proof proof_;
     copy_inquiry inquiry_{};
     foreign_timeline foreign_{};
-    std::optional<std::string>
-        fetchable_with_{};  // a file of this archive_command was fetched back
-    boot_time fetch_again_{};
-    duration fetch_pause_ = std::chrono::seconds(2);
-    std::string unfetched_{};  // the newest archived file at the last attempt
     duration patience_ = shortest_wait;
     std::string offered_{};
-    bool led_ = false;  // before the present pause
+    timeline_id followed_ = 0;   // followed() before the present pause
+    bool has_released_ = false;  // since the server became a primary
+    bool led_ = false;           // before the present pause
     bool busy_ = false;
     duration pause_ = archive_pause::soon;
 };

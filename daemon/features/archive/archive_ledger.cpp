@@ -9,6 +9,7 @@ namespace {
 
 // Beyond this a report is so old that a search costs less than verifying each segment.
 constexpr postgres::segment_number unreported_segments_max = 256;
+constexpr postgres::segment_number unfetched_segments_max = 2000;
 constexpr std::size_t filled_ranges_max = 16;
 constexpr std::size_t searched_forks_max = 8;
 // The observed end of WAL may be older than the archiver's statistics.
@@ -93,12 +94,19 @@ void recovery_path::add_to(api::segment_set& set, postgres::segment_number begin
 
 api::archive_ledger continue_ledger(api::archive_ledger ledger, const recovery_path& path) {
     const api::segment_range own = path.legs().back();
+    doubt_unfetched(ledger, ledger.waiting.begin);
     const api::segment_range last =
         std::exchange(ledger.waiting, {own.timeline, own.begin, own.begin});
     const api::segment_range* const leg = path.leg_of(last.timeline);
     std::erase_if(ledger.suspects, [&](const auto& each) {
         return each.second == 0 && !(ledger.broken && ledger.broken->file == each.first);
     });
+    ledger.in_use = last.begin != 0 && (ledger.in_use || !ledger.newest.empty());
+    if (std::exchange(ledger.discards, false) && ledger.in_use && leg != nullptr) {
+        const api::segment_range rest{last.timeline, last.begin, leg->end};
+        add_segments(ledger.unverified, rest);
+        add_segments(ledger.dropped, rest);
+    }
     if (leg != nullptr && last.begin != 0 && own.begin <= last.end + unreported_segments_max) {
         path.add_to(ledger.unverified, std::min(last.begin, leg->end), own.begin);
         if (ledger.behind) add_segments(ledger.overdue, last);
@@ -115,6 +123,7 @@ api::archive_ledger continue_ledger(api::archive_ledger ledger, const recovery_p
     ledger.newest.clear();
     ledger.unverified = within(ledger.unverified, path);
     ledger.overdue = within(ledger.overdue, path);
+    ledger.dropped = within(ledger.dropped, path);
     if (ledger.filled.size() > filled_ranges_max)
         ledger.filled.erase(ledger.filled.begin(), ledger.filled.end() - filled_ranges_max);
     std::erase_if(ledger.unreported, [&](auto number) { return number > own.begin; });
@@ -129,6 +138,27 @@ api::archive_ledger continue_ledger(api::archive_ledger ledger, const recovery_p
     return ledger;
 }
 
+// Of a long run, only the first segment and the latest ones are worth a download each.
+void doubt_unfetched(api::archive_ledger& ledger, postgres::segment_number end) {
+    const postgres::segment_number begin = std::exchange(ledger.unfetched_from, 0);
+    if (begin == 0 || begin >= end) return;
+    const timeline_id timeline = ledger.waiting.timeline;
+    add_segments(ledger.unverified, {timeline, begin, begin + 1});
+    add_segments(ledger.unverified,
+                 {timeline, end - std::min(end - begin, unfetched_segments_max), end});
+}
+
+// A segment that passed while the command was being changed may be in the archive, and a command
+// that refuses duplicates would block on it. So it is only verified.
+void note_dropped(api::archive_ledger& ledger, api::segment_range before, bool discards,
+                  bool was_stuck) {
+    const bool discarded = std::exchange(ledger.discards, discards);
+    if (!ledger.in_use || before.timeline != ledger.waiting.timeline || before.begin == 0) return;
+    const api::segment_range passed{before.timeline, before.begin, ledger.waiting.begin};
+    if (discards || discarded) add_segments(ledger.unverified, passed);
+    if (discards && (discarded || was_stuck)) add_segments(ledger.dropped, passed);
+}
+
 void list_forks(api::archive_ledger& ledger, const recovery_path& path) {
     const auto& legs = path.legs();
     const std::size_t oldest = legs.size() - 1 - std::min(legs.size() - 1, searched_forks_max);
@@ -137,24 +167,12 @@ void list_forks(api::archive_ledger& ledger, const recovery_path& path) {
         if (legs[i].begin != 0) ledger.unreported.insert(legs[i].begin);
 }
 
-std::optional<postgres::wal_segment> awaited_segment(const cluster_state& state,
-                                                     const api::archive_ledger& ledger,
-                                                     timeline_id archived_history,
-                                                     postgres::wal_segment own,
-                                                     std::uint64_t size) {
-    const lineage place = locate(state, {own.timeline, lsn{(own.number + 1) * size}});
-    // A primary that keeps no ledger would never release it.
-    if (place.is != lineage::relation::diverged || ledger.waiting.begin == 0) return std::nullopt;
-    for (const timeline_entry& entry : living_branch(state)) {
-        const postgres::wal_segment fork{entry.timeline, place.counts.end.value / size};
-        if (entry.fork.value / size > fork.number) continue;
-        const bool archived =
-            ledger.waiting.timeline == state.last_timeline() && archived_history >= fork.timeline &&
-            ledger.waiting.begin > fork.number && !has_segment(ledger.unverified, fork);
-        if (!archived) return fork;
-        break;
-    }
-    return std::nullopt;
+bool is_discarded(const cluster_state& state, postgres::wal_segment segment, std::uint64_t size) {
+    const lineage place = locate(state, {segment.timeline, lsn{(segment.number + 1) * size}});
+    if (place.is != lineage::relation::diverged) return false;
+    return std::ranges::none_of(living_branch(state), [&](const timeline_entry& entry) {
+        return entry.restored && entry.parent == place.counts.timeline;
+    });
 }
 
 api::segment_range archiver_doubt::see(api::segment_range before, api::segment_range waiting,

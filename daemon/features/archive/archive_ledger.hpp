@@ -42,14 +42,22 @@ private:
 [[nodiscard]] api::archive_ledger continue_ledger(api::archive_ledger ledger,
                                                   const recovery_path& path);
 
+// Lists the primary's segments from `unfetched_from` up to `end` as unverified, and clears it.
+void doubt_unfetched(api::archive_ledger& ledger, postgres::segment_number end);
+
+// At each survey, once `waiting` has moved on from `before`: lists the segments that may have gone
+// to a command that stores nothing. `discards`: the command is such a one now. `was_stuck`: the
+// previous one was failing.
+void note_dropped(api::archive_ledger& ledger, api::segment_range before, bool discards,
+                  bool was_stuck);
+
 // Lists the latest forks for a search, when nothing is known about them.
 void list_forks(api::archive_ledger& ledger, const recovery_path& path);
 
-// For a former primary's segment with discarded WAL: the cluster's segment at that fork, unless the
-// ledger shows it as archived. Until then a restore would take the discarded one instead.
-[[nodiscard]] std::optional<postgres::wal_segment> awaited_segment(
-    const cluster_state& state, const api::archive_ledger& ledger, timeline_id archived_history,
-    postgres::wal_segment own, std::uint64_t size);
+// Some of it lies beyond the point at which a promotion left its timeline. The WAL that a restore
+// abandons is not discarded: a later restore may return to it.
+[[nodiscard]] bool is_discarded(const cluster_state& state, postgres::wal_segment segment,
+                                std::uint64_t size);
 
 // A command that has failed may report success for segments that it has dropped, as pgBackRest does
 // when its queue is full.

@@ -6,6 +6,7 @@
 #include <limits>
 
 #include "async/delay.hpp"
+#include "node/damage_record.hpp"
 #include "node/limits.hpp"
 #include "node/unprotected.hpp"
 #include "platform/boottime.hpp"
@@ -39,6 +40,7 @@ std::string archiver_message(const postgres::server_settings& settings) {
 
 struct archive_backlog {
     std::vector<std::string> waiting{};
+    std::vector<std::string> withheld{};
     std::string archived{};  // `last_complete`, if it has been archived
 };
 
@@ -54,7 +56,9 @@ result<archive_backlog> read_backlog(const std::filesystem::path& data,
     if (!files) return std::move(files).error();
     if (unmarked) files->push_back(last_complete);
     const bool done = !last_complete.empty() && state_of_last() == archive_state::done;
-    return archive_backlog{std::move(*files), done ? last_complete : ""};
+    auto withheld = postgres::withheld_from_archiver(data);
+    if (!withheld) return std::move(withheld).error();
+    return archive_backlog{std::move(*files), std::move(*withheld), done ? last_complete : ""};
 }
 
 }  // namespace
@@ -125,6 +129,12 @@ std::string archive_monitor::why_no_backup() const {
     return discards ? "archive_command stores nothing" : "";
 }
 
+// A placeholder does not end the use of an archive that backups already depend on.
+bool archive_monitor::is_for_backups() const {
+    return why_no_backup().empty() ||
+           (store_.now().ledger.in_use && !keeper_.archiver().facts().cleans_up);
+}
+
 std::optional<archive_verdict> archive_monitor::foreign_branch() const {
     const timeline_id foreign = keeper_.foreign();
     if (foreign == 0) return std::nullopt;
@@ -152,6 +162,11 @@ std::optional<archive_verdict> archive_monitor::verdict() const {
     auto gap = keeps_ledger() ? gaps_->verdict() : std::nullopt;
     if (progress_.is_stalled() && !(gap && gap->answer == archive_verdict::no))
         return archive_verdict{archive_verdict::no, "archiving has stopped", "", facts_.stuck_on};
+    auto unfetched = keeps_ledger() ? keeper_.proof().verdict() : std::nullopt;
+    const auto weight = [](const std::optional<archive_verdict>& of) {
+        return !of ? 0 : of->answer == archive_verdict::no ? 3 : of->hint.empty() ? 1 : 2;
+    };
+    if (weight(unfetched) > weight(gap)) return unfetched;
     if (gap) return gap;
     if (!why_no_backup().empty()) return unknown(why_no_backup());
     if (!facts_.stuck_on.empty()) return unknown("archive_command is failing");
@@ -162,6 +177,9 @@ std::optional<archive_verdict> archive_monitor::verdict() const {
         return unknown(node_.server->last().lacks_restore_command()
                            ? "restore_command is not set"
                            : "restore_command has not fetched an archived file yet");
+    if (const auto open = open_archive_damage(node_.events.damage, *node_.cluster.state());
+        !open.empty())
+        return archive_verdict{archive_verdict::no, open.front().text, open.front().hint};
     const timeline_id since = std::max(node_.cluster.state()->settings.gap_acknowledged,
                                        store_.now().ledger.verified_from);
     return archive_verdict{archive_verdict::yes,
@@ -188,6 +206,7 @@ lsn archive_monitor::keep_wal_from() const {
     } else if (keeps_ledger()) {
         if (gaps_->needs_wal() && !ledger.unverified.empty())
             first = ledger.unverified.front().begin;
+        if (keeper_.proof().needs_wal()) first = std::min(first, ledger.unfetched_from);
         if (gaps_->needs_wal() && !ledger.unreported.empty()) first = 0;
     } else {
         const bool is_needed = ledger.waiting.timeline == record.own.timeline ||
@@ -249,13 +268,18 @@ task<void> archive_monitor::take_over() {
     const auto history = co_await server.read_disk(
         async::job(postgres::timeline_history, server.settings().data_directory, timeline),
         look_limit);
+    const bool answered = co_await keeper_.archiver().ask();
+    if (!answered) co_return;
     const bool has_none = !history && history.error().code == errc::refused;
     if ((!history && !has_none) || !keeper_.archiver().serves_writes() || keeps_ledger()) co_return;
     const recovery_path path(history.value_or(std::vector<postgres::timeline_switch>()), timeline,
                              size);
     archive_record& record = store_.now();
-    if (record.ledger.waiting.timeline != timeline)
+    if (record.ledger.waiting.timeline != timeline) {
         record.ledger = continue_ledger(record.ledger, path);
+        record.ledger.discards = postgres::discards_files(keeper_.archiver().facts().command);
+    }
+    keeper_.proof().begin();
     gaps_ = std::make_shared<gap_check>(node_, keeper_, path);
     record.own = record.ledger.waiting;
     newest_segment_ = record.ledger.newest;
@@ -278,18 +302,22 @@ void archive_monitor::note_waiting(const std::vector<std::string>& files,
     }
     if (!leads) return;
     api::archive_ledger& ledger = record.ledger;
-    ledger.waiting = own;
+    const api::segment_range before = std::exchange(ledger.waiting, own);
+    const archiver_facts& facts = keeper_.archiver().facts();
+    const bool stores = facts.command.empty() ? facts.works && !ledger.discards
+                                              : !postgres::is_placeholder(facts.command);
+    ledger.in_use = ledger.in_use || stores;
     // pg_stat_archiver names only the last file, which may be a history file or an older segment.
     // A backup label is named after a segment.
-    const std::string last =
-        std::filesystem::path(keeper_.archiver().facts().archived).stem().stem();
+    const std::string last = std::filesystem::path(facts.archived).stem().stem();
     for (const std::string& name : {archived, last})
         if (postgres::parse_segment_name(name, size) &&
             postgres::timeline_of_file(name) == own.timeline)
             newest_segment_ = std::max(newest_segment_, name);
     ledger.newest = keeper_.is_readable() ? newest_segment_ : "";
-    if (!why_no_backup().empty() && !ledger.broken)
+    if (!is_for_backups() && !ledger.broken)
         ledger = {.waiting = own, .verified_from = own.timeline};
+    note_dropped(ledger, before, postgres::discards_files(facts.command), !facts_.stuck_on.empty());
 }
 
 void archive_monitor::note_doubt(api::segment_range before, postgres::segment_number current) {
@@ -298,7 +326,7 @@ void archive_monitor::note_doubt(api::segment_range before, postgres::segment_nu
         doubt_.see(before, ledger.waiting, current, keeper_.archiver().facts().failures,
                    !facts_.stuck_on.empty(), platform::boot_now());
     const bool can_verify = node_.server->last().has_restore_command() || keeper_.is_readable();
-    if (can_verify && why_no_backup().empty()) add_segments(ledger.unverified, doubted);
+    if (can_verify && is_for_backups()) add_segments(ledger.unverified, doubted);
 }
 
 // The ledger keeps the audit's findings for the next primary.
@@ -342,7 +370,9 @@ task<archiving_facts> archive_monitor::survey() {
             co_await keeper_.archiver().ask();
         if (!backlog || node_.server->last().wal_segment_size != size) co_return facts_;
         const std::vector<std::string>& files = backlog->waiting;
-        note_waiting(files, backlog->archived, current);
+        std::vector<std::string> unarchived = backlog->withheld;
+        unarchived.insert(unarchived.end(), files.begin(), files.end());
+        note_waiting(unarchived, backlog->archived, current);
         progress_.see(
             !files.empty(),
             fmt::format("{} {}", store_.now().own.begin, keeper_.archiver().facts().archived),
@@ -368,9 +398,10 @@ task<void> archive_monitor::report_health() {
     std::vector<diagnostic> problems;
     if (const auto foreign = foreign_branch())
         problems.push_back({foreign->text, foreign->hint, cause_id::archive});
-    if (const auto gap = keeps_ledger() ? gaps_->verdict() : std::nullopt;
-        gap && gap->answer == archive_verdict::no)
-        problems.push_back({gap->text, gap->hint, cause_id::archive_contents});
+    if (keeps_ledger()) gaps_->record_damage();
+    if (const auto unfetched = keeps_ledger() ? keeper_.proof().verdict() : std::nullopt;
+        unfetched && unfetched->answer == archive_verdict::no)
+        problems.push_back({unfetched->text, unfetched->hint, cause_id::archive_contents});
     node_.events.health.set("archive path", std::move(problems));
     if (facts_.stuck_on.empty()) co_return node_.events.health.clear(wal_archiving);
     error failure{
@@ -389,6 +420,7 @@ task<void> archive_monitor::check_gaps() {
     if (!keeps_ledger() || !keeper_.archiver().serves_writes()) co_return;
     const std::shared_ptr<gap_check> check = gaps_;
     co_await check->run();
+    if (keeps_ledger()) gaps_->record_damage();
     co_await save();
 }
 

@@ -37,6 +37,7 @@ private:
     [[nodiscard]] std::optional<api::archive_verdict> verdict() const;
     [[nodiscard]] std::optional<api::archive_verdict> foreign_branch() const;
     [[nodiscard]] std::string why_no_backup() const;
+    [[nodiscard]] bool is_for_backups() const;
     [[nodiscard]] std::uint64_t slot_limit() const;
     task<void> load();
     task<void> update_ledger();

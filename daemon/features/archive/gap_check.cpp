@@ -3,13 +3,14 @@
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
+#include <limits>
 #include <utility>
 
 #include "async/delay.hpp"
+#include "node/damage_record.hpp"
 #include "platform/boottime.hpp"
 #include "policy/advice.hpp"
 #include "postgres/archive/archive_status.hpp"
-#include "postgres/datadir/layout.hpp"
 #include "postgres/format/segment_check.hpp"
 
 namespace repld {
@@ -26,14 +27,10 @@ constexpr duration gap_pause_max = 30s;
 // A gap may stay until it expires, and each check of it downloads segments.
 constexpr duration old_gap_after = 1h;
 constexpr duration old_gap_pause = 5min;
-// A backup server may serve a file only after its next cron run.
-constexpr duration visible_within = 90s;
 constexpr duration fill_poll_interval = 50ms;
 constexpr duration wal_kept_for = 5min;
 constexpr postgres::segment_number search_depth = 2000;
 constexpr duration last_command_time = 8s;
-// An ordinary change of primary is verified by then.
-constexpr duration silent_for = 15s;
 
 result<archived_copy> judge_archived(const fs::path& own, std::uint64_t size, const fs::path& got) {
     std::error_code failed;
@@ -48,6 +45,14 @@ result<archived_copy> judge_archived(const fs::path& own, std::uint64_t size, co
     };
     if (is_valid(own)) return compare_copies(own, got);
     return is_valid(got) ? archived_copy::same : archived_copy::other;
+}
+
+// The first number of that timeline from `from` on, or the highest possible one.
+postgres::segment_number next_in(const api::segment_set& set, postgres::wal_segment from) {
+    for (const api::segment_range& range : set)
+        if (range.timeline == from.timeline && range.end > from.number)
+            return std::max(range.begin, from.number);
+    return std::numeric_limits<postgres::segment_number>::max();
 }
 
 }  // namespace
@@ -78,8 +83,54 @@ bool gap_check::is_acknowledged(timeline_id of) const {
     return state != nullptr && of < state->settings.gap_acknowledged;
 }
 
+// An operator who gives a running primary a command that stores nothing may need the disk space.
 bool gap_check::needs_wal() const {
-    return !command_.empty() && platform::boot_now() < active_at_ + wal_kept_for;
+    const boot_time now = platform::boot_now();
+    const api::segment_range own = path_.legs().back();
+    if (ledger().discards)
+        return has_segment(ledger().dropped, {own.timeline, own.begin}) &&
+               now < begun_ + archive_correction_time;
+    return (!command_.empty() || !ledger().dropped.empty()) && now < active_at_ + wal_kept_for;
+}
+
+bool gap_check::is_listed(const std::string& file) const {
+    const auto segment = postgres::parse_segment_name(file, path_.segment_size());
+    return ledger().suspects.contains(file) ||
+           (segment && has_segment(ledger().unverified, *segment));
+}
+
+void gap_check::record_damage() {
+    damage_record& record = node_.events.damage;
+    constexpr auto hole = api::damage_kind::archive_hole;
+    const auto& broken = ledger().broken;
+    if (broken && !is_acknowledged(postgres::timeline_of_file(broken->file))) {
+        api::damage_entry entry;
+        entry.kind = hole;
+        entry.subject = broken->file;
+        entry.timeline = postgres::timeline_of_file(broken->file);
+        entry.text = broken->text;
+        entry.hint = broken->hint;
+        record.raise(std::move(entry));
+    }
+    if (node_.cluster.state() == nullptr) return;
+    for (const api::damage_entry& open : open_archive_damage(record, *node_.cluster.state())) {
+        const std::string& file = open.subject;
+        if (open.kind != hole) continue;
+        const bool is_new = recorded_.insert(file).second;
+        if (is_listed(file) || (broken && broken->file == file)) continue;
+        const auto segment = postgres::parse_segment_name(file, path_.segment_size());
+        // A ledger that was lost or out of date proves nothing.
+        if (!is_new || !path_.includes(file)) {
+            record.repair(hole, file);
+            recorded_.erase(file);
+        } else if (segment) {
+            path_.add_to(ledger().unverified, segment->number, segment->number + 1);
+            if (!broken)
+                ledger().broken = archive_verdict{archive_verdict::no, open.text, open.hint, file};
+        } else {
+            ledger().suspects.emplace(file, 0);
+        }
+    }
 }
 
 fs::path gap_check::in_wal(const std::string& name) const {
@@ -128,7 +179,7 @@ std::string gap_check::remedy(std::string_view repair, const std::string& file) 
 archive_verdict gap_check::missing(const std::string& name, const char* evidence) const {
     const char* const repair =
         postgres::timeline_of_file(name) == timeline()
-            ? "Once archive_command works, repld archives the file if it is still in pg_wal."
+            ? "Once archive_command works, repld archives the file if a member still has it."
             : "If the former primary can return, start it: it archives the rest of its WAL.";
     return {archive_verdict::no,
             fmt::format(R"(a restore would stop at a gap in the archive: "{}" {})", name, evidence),
@@ -149,12 +200,12 @@ std::optional<archive_verdict> gap_check::verdict() const {
         while (queued_.contains(path_.name(first)) && queued_.contains(path_.name(first + 1)))
             ++first;
         open.file = path_.name(first);
-        const bool is_late = platform::boot_now() >= active_at_ + silent_for;
+        const bool is_late = platform::boot_now() >= active_at_ + archive_silent_for;
         const auto writer = status_of_writer(range.timeline);
         if (range.timeline == timeline()) {
             open.text = fmt::format(
-                R"(the WAL from "{}" on is not verified yet: it waited while archive_command )"
-                "was failing",
+                R"(the WAL from "{}" on is not verified yet: archive_command was not working )"
+                "at the time",
                 open.file);
             if (is_late && blind_ && first < sent_)
                 open.hint = "Make sure that restore_command can read the archive on the primary.";
@@ -181,6 +232,20 @@ std::optional<archive_verdict> gap_check::verdict() const {
 void gap_check::settle(api::segment_range range) {
     remove_segments(ledger().unverified, range);
     remove_segments(ledger().overdue, range);
+    remove_segments(ledger().dropped, range);
+}
+
+// A report is no evidence for a segment that went to a command that stores nothing, or that the
+// archive has been found to lack since this primary's archiver reported it.
+void gap_check::settle_reported(api::segment_range range) {
+    api::segment_set trusted;
+    add_segments(trusted, range);
+    for (const api::segment_range& dropped : ledger().dropped) remove_segments(trusted, dropped);
+    if (const auto& broken = ledger().broken; broken && !queued_.contains(broken->file))
+        if (const auto gap = postgres::parse_segment_name(broken->file, path_.segment_size());
+            gap && gap->timeline == timeline())
+            remove_segments(trusted, {gap->timeline, gap->number, gap->number + 1});
+    for (const api::segment_range& each : trusted) settle(each);
 }
 
 void gap_check::drop_acknowledged() {
@@ -194,10 +259,7 @@ void gap_check::drop_acknowledged() {
 }
 
 void gap_check::forget_repaired() {
-    auto& broken = ledger().broken;
-    if (!broken || ledger().suspects.contains(broken->file)) return;
-    const auto segment = postgres::parse_segment_name(broken->file, path_.segment_size());
-    if (!segment || !has_segment(ledger().unverified, *segment)) broken.reset();
+    if (auto& broken = ledger().broken; broken && !is_listed(broken->file)) broken.reset();
 }
 
 // A "no" that the archive itself has given stands until it answers again.
@@ -205,14 +267,17 @@ void gap_check::rely_on_reports() {
     blind_ = true;
     if (!needs_wal()) drop_acknowledged();
     if (!command_.empty() && (ledger().broken || needs_wal())) return;
-    for (const api::segment_range& range : reported_) settle(range);
+    for (const api::segment_range& range : reported_) settle_reported(range);
     if (command_.empty()) {
-        settle(path_.legs().back());
+        settle_reported(path_.legs().back());
         if (!std::exchange(ledger().unreported, {}).empty()) ledger().verified_from = 0;
         std::erase_if(ledger().suspects, [](const auto& each) { return each.second == 0; });
     }
     forget_repaired();
     auto& broken = ledger().broken;
+    if (!broken && !ledger().dropped.empty())
+        broken = missing(path_.name(ledger().dropped.front().begin),
+                         "was not stored, and no member has a valid copy");
     if (broken || ledger().overdue.empty() || !command_.empty()) return;
     const api::segment_range first = ledger().overdue.front();
     if (const auto writer = status_of_writer(first.timeline); !writer || !writer->advancing)
@@ -220,8 +285,31 @@ void gap_check::rely_on_reports() {
                          "was in the former primary's backlog when it last reported");
 }
 
+// Nothing can be filled while archive_command stores nothing. An operator who acknowledges that has
+// given up the archive.
+void gap_check::await_correction() {
+    active_at_ = platform::boot_now();
+    due_ = refill_due_ = {};
+    queued_.clear();
+    const api::segment_set dropped = ledger().dropped;
+    if (!dropped.empty() && is_acknowledged(dropped.front().timeline)) {
+        ledger().in_use = false;
+        settle(path_.legs().back());
+    }
+    drop_acknowledged();
+    forget_repaired();
+    if (ledger().broken || ledger().dropped.empty()) return;
+    const std::string name = path_.name(ledger().dropped.front().begin);
+    ledger().broken = missing(name, "went to an archive_command that stores nothing");
+    ledger().broken->hint = remedy(
+        "Correct archive_command on every data node; repld then archives the WAL that a member "
+        "still has.",
+        name);
+}
+
 task<void> gap_check::run() {
     if (!has_work()) co_return ledger().broken.reset();
+    if (ledger().discards) co_return await_correction();
     command_ = co_await keeper_.archiver().restore_command();
     earlier_.begin = co_await keeper_.store().first_unarchived(earlier_);
     const std::string next =
@@ -245,6 +333,8 @@ task<void> gap_check::run() {
         due_ = active_at_ = platform::boot_now();
         pause_ = {};
     }
+    const bool refilled = co_await refill_dropped();
+    if (!refilled) co_return;
     if (command_.empty() || !keeper_.is_readable()) co_return rely_on_reports();
     if (ledger().verified_from == 0) list_forks(ledger(), path_);
     const bool is_accepted =
@@ -299,6 +389,9 @@ task<gap_check::outcome> gap_check::report_missing(postgres::wal_segment segment
     if (!has_segment(ledger().unverified, path_.segment(before)) &&
         !ledger().suspects.contains(path_.name(before))) {
         const examined_copy copy = co_await fetch(path_.name(before));
+        // The rest of what was dropped with it is no more in the archive than this one.
+        for (const api::segment_range& range : api::segment_set(ledger().dropped))
+            if (copy.absent && has_segment({range}, segment)) settle(range);
         if (copy.absent) co_return outcome::archived;
     }
     co_return report(missing(path_.name(segment.number), evidence));
@@ -319,6 +412,65 @@ task<examined_copy> gap_check::fetch(std::string name) {
     co_return copy;
 }
 
+// No backup from before this timeline can be restored once its first segment has expired. Earlier
+// segments prove nothing: pgBackRest keeps those that make an older backup consistent.
+task<bool> gap_check::have_earlier_timelines_expired() {
+    const postgres::segment_number fork = path_.legs().back().begin;
+    if (found_.earlier_expired) co_return *found_.earlier_expired;
+    bool expired = false;
+    if (keeper_.proof().has_passed(fork) && !is_listed(path_.name(fork)))
+        expired = co_await lacks_first_segment();
+    found_.earlier_expired = expired;
+    co_return expired;
+}
+
+task<bool> gap_check::lacks_first_segment() {
+    const postgres::segment_number fork = path_.legs().back().begin;
+    if (fork >= ledger().waiting.begin) co_return false;
+    const examined_copy first = co_await fetch(path_.name(fork));
+    if (!first.absent) co_return false;
+    co_return co_await is_overtaken(fork);
+}
+
+// 0: the archive has none within reach, or does not answer.
+task<postgres::segment_number> gap_check::newest_before(postgres::segment_number absent) {
+    const postgres::segment_number from = absent;
+    postgres::segment_number present = 0;
+    while (absent > present + 1 && (present != 0 || from - absent < search_depth)) {
+        const auto step = 1 + (from - absent) / 4;
+        const auto half = (absent - present) / 2;
+        const auto number = absent - (present == 0 ? std::min(step, half) : half);
+        const examined_copy copy = co_await fetch(path_.name(number));
+        if (found_.unanswered) co_return 0;
+        (copy.absent ? absent : present) = number;
+    }
+    co_return present;
+}
+
+// For the last segment that a former primary has reported. True: it has expired, or it is part of a
+// gap that is listed now. False: that primary seems to have used another archive.
+task<bool> gap_check::explain_absence(postgres::segment_number number) {
+    const bool expired = co_await have_earlier_timelines_expired();
+    if (expired) co_return true;
+    const examined_copy before = co_await fetch(path_.name(number - 1));
+    const postgres::wal_segment last = path_.segment(path_.legs().back().begin - 1);
+    if (before.absent && last.number > number && !has_segment(ledger().filled, last)) {
+        // The archive begins after it, with a backup from just before the promotion.
+        const examined_copy later = co_await fetch(path_.name(last.number));
+        if (!later.absent) co_return !found_.unanswered;
+    }
+    if (found_.unanswered) co_return false;
+    if (!searched_.contains(number)) {
+        const postgres::segment_number present = co_await newest_before(number);
+        if (found_.unanswered) co_return false;
+        searched_.insert(number);
+        if (present != 0) path_.add_to(ledger().unverified, present, number + 1);
+        if (present != 0) co_return true;
+    }
+    // An archive of its own would have all that this primary has archived.
+    co_return co_await lacks_first_segment();
+}
+
 // Segments are archived in order. If none is found, or the fork's own segment has expired, the
 // archive begins after this fork; older backups may keep a few segments for their consistency.
 task<void> gap_check::search_before(postgres::segment_number fork) {
@@ -332,16 +484,8 @@ task<void> gap_check::search_before(postgres::segment_number fork) {
             co_return;
         }
     }
-    postgres::segment_number present = 0;
-    postgres::segment_number absent = fork;
-    while (absent > present + 1 && (present != 0 || fork - absent < search_depth)) {
-        const auto step = 1 + (fork - absent) / 4;
-        const auto half = (absent - present) / 2;
-        const auto number = absent - (present == 0 ? std::min(step, half) : half);
-        const examined_copy copy = co_await fetch(path_.name(number));
-        if (found_.unanswered) co_return;
-        (copy.absent ? absent : present) = number;
-    }
+    const postgres::segment_number present = co_await newest_before(fork);
+    if (found_.unanswered) co_return;
     if (present != 0) path_.add_to(ledger().unverified, present, fork);
     ledger().unreported.erase(fork);
 }
@@ -382,7 +526,11 @@ task<void> gap_check::check_suspect(std::string name, std::uint32_t wrong) {
     examined_copy copy;
     if (segment || path_.includes(name)) copy = co_await fetch(name);
     if (found_.unanswered) co_return;
-    if (!path_.includes(name) && copy.is != archived_copy::half) {
+    bool is_explained = false;
+    if (copy.absent && segment && wrong == 0 && path_.includes(name))
+        is_explained = co_await explain_absence(segment->number);
+    if (found_.unanswered) co_return;
+    if (is_explained || (!path_.includes(name) && copy.is != archived_copy::half)) {
         ledger().suspects.erase(name);
     } else if (!copy.absent) {
         co_await judge_present(name, copy);
@@ -393,7 +541,7 @@ task<void> gap_check::check_suspect(std::string name, std::uint32_t wrong) {
         co_await keeper_.archiver().mark(name, archive_state::open);
         active_at_ = platform::boot_now();
         pause_ = {};
-    } else if (segment || platform::boot_now() >= active_at_ + visible_within) {
+    } else if (segment || platform::boot_now() >= active_at_ + archive_visible_within) {
         archive_verdict gone = missing(name, "was archived, but restore_command does not find it");
         gone.hint = remedy("If the nodes use different archives, merge them into one.", name);
         report(std::move(gone));
@@ -402,9 +550,14 @@ task<void> gap_check::check_suspect(std::string name, std::uint32_t wrong) {
 
 // Beyond a gap, only the segments that could be filled are worth asking for.
 task<void> gap_check::check_range(api::segment_range range) {
-    std::optional<std::set<fs::path>> local;
+    std::optional<std::set<postgres::segment_number>> available;
     for (auto number = range.begin; number < range.end && !found_.unanswered; ++number) {
-        if (local && !local->contains(in_wal(path_.name(number)))) continue;
+        number = next_in(ledger().unverified, {range.timeline, number});
+        if (available) {
+            const auto next = available->lower_bound(number);
+            number = next != available->end() ? *next : range.end;
+        }
+        if (number >= range.end) co_return;
         const outcome is = co_await check_one(path_.segment(number));
         if (is == outcome::archived && is_current()) settle({range.timeline, number, number + 1});
         if (is == outcome::pending) {
@@ -412,11 +565,9 @@ task<void> gap_check::check_range(api::segment_range range) {
             const bool blocks = co_await is_queued(path_.name(number));
             if (blocks || !queued_.contains(path_.name(number))) co_return;
         }
-        if (is != outcome::broken || local) continue;
-        const auto files = co_await server_.read_disk(
-            async::job(postgres::list_directory, in_wal("")), gap_step_limit);
-        if (!files) co_return;
-        local.emplace(files->begin(), files->end());
+        if (is != outcome::broken || available) continue;
+        available = co_await copies_.list();
+        if (!available) co_return;
     }
 }
 
@@ -444,17 +595,24 @@ task<gap_check::outcome> gap_check::check_one(postgres::wal_segment segment) {
             co_await keeper_.archiver().mark(name, archive_state::done);
         co_return co_await judge_present(name, copy);
     }
+    if (!is_own) {
+        const bool expired = co_await have_earlier_timelines_expired();
+        if (expired && !queued) {
+            ledger().suspects.erase(name);
+            co_return outcome::archived;
+        }
+    }
     const bool was_removed = ledger().suspects.erase(name) != 0;
     if (was_removed) queued_.erase(name);
     const bool is_known_gap = was_removed || (ledger().broken && ledger().broken->file == name);
     const bool was_sent =
         queued_.contains(name) || (has_segment(reported_, segment) && !is_known_gap);
-    if (queued || (was_sent && platform::boot_now() < active_at_ + visible_within))
+    if (queued || (was_sent && platform::boot_now() < active_at_ + archive_visible_within))
         co_return outcome::pending;
     if (is_own && !was_removed) {
         // While the outage lasts, the segment would only be dropped again.
         const bool overtaken = co_await is_overtaken(segment.number);
-        if (!overtaken && platform::boot_now() >= active_at_ + visible_within)
+        if (!overtaken && platform::boot_now() >= active_at_ + archive_visible_within)
             report(missing(name, "was dropped by archive_command"));
         if (!overtaken) co_return outcome::pending;
     }
@@ -462,23 +620,70 @@ task<gap_check::outcome> gap_check::check_one(postgres::wal_segment segment) {
     co_return co_await fill(segment);
 }
 
-// One segment at a time, so that newer WAL waits for one at most.
 task<gap_check::outcome> gap_check::fill(postgres::wal_segment segment) {
+    const auto obtained = co_await copies_.obtain(segment.number);
+    if (!obtained || !is_current()) co_return outcome::pending;
+    if (!*obtained)
+        co_return co_await report_missing(segment, "is missing, and no member has a valid copy");
+    co_await queue(segment);
+    co_return outcome::pending;
+}
+
+// These are known to be missing, so it takes no restore_command. False: not finished.
+task<bool> gap_check::refill_dropped() {
+    if (ledger().dropped.empty() || platform::boot_now() < refill_due_) co_return true;
+    co_await requeue_dropped_history();
+    const auto available = co_await copies_.list();
+    if (!available) co_return false;
+    for (const postgres::segment_number number : *available) {
+        const postgres::wal_segment segment = path_.segment(number);
+        const std::string name = path_.name(number);
+        if (!has_segment(ledger().dropped, segment)) continue;
+        const bool waits = co_await is_queued(name);
+        if (waits) co_return false;
+        if (!queued_.contains(name)) {
+            const auto there = co_await archive_has(server_, command_, name, gap_step_limit);
+            if (!there.value_or(false)) {
+                const auto obtained = co_await copies_.obtain(number);
+                if (!obtained || !is_current()) co_return false;
+                if (!*obtained) continue;
+                const bool taken = co_await queue(segment);
+                if (!taken) co_return false;
+            }
+        }
+        if (!is_current() || ledger().discards) co_return false;
+        remove_segments(ledger().dropped, {segment.timeline, number, number + 1});
+    }
+    const bool is_old = platform::boot_now() >= active_at_ + old_gap_after;
+    refill_due_ = platform::boot_now() + (is_old ? old_gap_pause : gap_pause_max);
+    co_return is_current();
+}
+
+// A primary archives its history files before its first segment. The keeper queues those that have
+// no status file.
+task<void> gap_check::requeue_dropped_history() {
+    const std::vector<api::segment_range>& legs = path_.legs();
+    for (std::size_t i = 1; i < legs.size(); ++i) {
+        if (!has_segment(ledger().dropped, path_.segment(legs[i].begin))) continue;
+        for (timeline_id each = legs[i - 1].timeline + 1; each <= legs[i].timeline; ++each) {
+            const std::string name = postgres::history_name(each);
+            if (!queued_.insert(name).second) continue;
+            const auto there = co_await archive_has(server_, command_, name, gap_step_limit);
+            if (!there.value_or(false)) co_await keeper_.archiver().mark(name, archive_state::open);
+        }
+    }
+}
+
+// One segment at a time, so that newer WAL waits for one at most. True: the archiver has taken it.
+task<bool> gap_check::queue(postgres::wal_segment segment) {
     const std::string name = path_.name(segment.number);
-    const auto own = co_await server_.read_disk(
-        async::job(postgres::check_segment, in_wal(name), in_wal(path_.name(segment.number + 1))),
-        gap_step_limit);
-    if (!own || !is_current()) co_return outcome::pending;
-    if (!own->complete ||
-        own->start != postgres::segment_start(segment.number, path_.segment_size()))
-        co_return co_await report_missing(segment, "is missing, and the primary has no valid copy");
     add_segments(ledger().filled, {segment.timeline, segment.number, segment.number + 1});
     const auto saved = co_await keeper_.store().save();
-    if (!saved || !is_current()) co_return outcome::pending;
+    if (!saved || !is_current()) co_return false;
     node_.peers.publish_status();
     bool waits = co_await keeper_.archiver().mark(name, archive_state::ready);
-    if (!waits) co_return outcome::pending;
-    if (queued_.empty())
+    if (!waits) co_return false;
+    if (!std::exchange(has_filled_, true))
         node_.events.record(
             {severity::notice, "archived",
              fmt::format(R"(archiving WAL that {}, from "{}" on)",
@@ -492,7 +697,7 @@ task<gap_check::outcome> gap_check::fill(postgres::wal_segment segment) {
         co_await async::delay(fill_poll_interval);
         waits = co_await is_queued(name);
     }
-    co_return outcome::pending;
+    co_return !waits;
 }
 
 }  // namespace repld

@@ -11,6 +11,7 @@
 #include "postgres/archive/archive_status.hpp"
 #include "postgres/format/data_mode.hpp"
 #include "postgres/format/wal_file.hpp"
+#include "postgres/server/control/wal_salvage.hpp"
 #include "postgres/server/server_files.hpp"
 #include "process/runner.hpp"
 
@@ -26,12 +27,37 @@ using postgres::archive_state;
 constexpr duration archive_command_limit = 30s;
 constexpr unsigned leftover_refusals = 3;
 constexpr int leftover_renewals = 3;
-constexpr duration fork_probe_limit = 1s;
 constexpr duration archive_retry_pause = 1s;  // as the archiver's
 
 // A shell's exit code for a command that a signal has ended: 128 plus the signal.
 bool ended_by_itself(const process::command_outcome& outcome) {
     return !outcome.timed_out && outcome.signal == 0 && outcome.exit_code <= 128;
+}
+
+struct unarchived_files {
+    std::vector<std::string> names{};
+    std::vector<std::string> withheld{};  // among them
+    std::uint64_t segment_size = 0;
+};
+
+result<unarchived_files> read_unarchived(const fs::path& data) {
+    auto names = postgres::waiting_for_archiver(data);
+    if (!names) return names.error();
+    const auto withheld = postgres::withheld_from_archiver(data);
+    if (!withheld) return withheld.error();
+    names->insert(names->end(), withheld->begin(), withheld->end());
+    const std::uint64_t size = names->empty() ? 0 : postgres::stored_segment_size(data);
+    return unarchived_files{std::move(*names), *withheld, size};
+}
+
+// Returns the files that wait afterwards. `postmaster` 0: its archiver has no news.
+result<std::vector<std::string>> change_withheld(const fs::path& data,
+                                                 const std::set<std::string>& withheld,
+                                                 bool has_grown, pid_t postmaster) {
+    if (auto done = postgres::withhold_only(data, withheld); !done) return done.error();
+    if (has_grown) postgres::end_background_push(data);
+    if (postmaster != 0) postgres::wake_archiver(postmaster);
+    return postgres::waiting_for_archiver(data);
 }
 
 std::string in_list(const std::vector<std::string>& names) {
@@ -44,6 +70,7 @@ std::string in_list(const std::vector<std::string>& names) {
 leftover_wal::leftover_wal(const node_services& node, local_archiver& archiver,
                            archive_store& store, const timeline_id& known)
     : cluster_(node.cluster),
+      peers_(node.peers),
       local_(*node.server),
       host_(node.host),
       server_(local_.instance()),
@@ -57,6 +84,65 @@ task<duration> leftover_wal::run_round() {
     co_return co_await archive_leftovers(boot_time::max(), {});
 }
 
+task<bool> leftover_wal::release() {
+    in_doubt_since_.reset();
+    const auto found = co_await server_.read_disk(
+        async::job(read_unarchived, server_.settings().data_directory), archive_look_limit);
+    if (!found || found->withheld.empty()) co_return found.has_value();
+    std::set<std::string> withheld;
+    // In a pause an operator may have promoted it with that WAL.
+    for (const std::string& name : found->withheld)
+        if (archiver_.serves_writes() && is_discarded_file(name, found->segment_size))
+            withheld.insert(name);
+    const auto changed =
+        co_await server_.read_disk(async::job(change_withheld, server_.settings().data_directory,
+                                              withheld, false, local_.last().postmaster),
+                                   archive_look_limit);
+    co_return changed.has_value();
+}
+
+bool leftover_wal::is_discarded_file(const std::string& name, std::uint64_t size) const {
+    const auto segment = size != 0 ? postgres::parse_segment_name(name, size) : std::nullopt;
+    return segment && cluster_.state() != nullptr &&
+           is_discarded(*cluster_.state(), *segment, size);
+}
+
+// The state on disk is from before a boot, and may lack any number of failovers.
+timeline_id leftover_wal::current_timeline() const {
+    const cluster_state* const state = cluster_.state();
+    if (state == nullptr || state->timelines.empty() ||
+        state->timelines.back().by.node == cluster_.id())
+        return 0;
+    const node_id leader = cluster_.leader();
+    return leader != 0 && leader != cluster_.id() && leader == state->leader
+               ? state->last_timeline()
+               : 0;
+}
+
+bool leftover_wal::has_heard_of_failover() const {
+    const cluster_state* const state = cluster_.state();
+    return state != nullptr && std::ranges::any_of(state->members, [&](const member& each) {
+               const node_status* const status = peers_.status(each.id);
+               return status != nullptr && each.id != cluster_.id() &&
+                      (status->timeline > state->last_timeline() ||
+                       (status->leader != 0 && status->leader != state->leader));
+           });
+}
+
+// Its WAL may then be all that is left of the cluster.
+task<bool> leftover_wal::has_nobody_to_ask() {
+    const cluster_state* const state = cluster_.state();
+    if (state == nullptr || !cluster_.is_member()) co_return true;
+    if (platform::boot_now() < *in_doubt_since_ + state->settings.primary_wait ||
+        has_heard_of_failover())
+        co_return false;
+    std::string next = postgres::history_name(state->last_timeline() + 1);
+    std::string command = co_await archiver_.restore_command();
+    const auto there =
+        co_await archive_has(server_, std::move(command), std::move(next), archive_look_limit);
+    co_return there == false;
+}
+
 bool leftover_wal::is_idle() const {
     return !local_.busy() && !host_.joining() && !host_.upgrading();
 }
@@ -67,7 +153,6 @@ task<std::string> leftover_wal::finish(boot_time deadline, duration renewal) {
     auto left = co_await server_.read_disk(
         async::job(postgres::waiting_for_archiver, server_.settings().data_directory),
         archive_look_limit);
-    if (left) std::erase_if(*left, [this](const auto& name) { return withheld_.contains(name); });
     if (!left || left->empty() || archiver_.facts().mode.empty() || archiver_.facts().mode == "off")
         co_return "";
     archiver_.say(
@@ -94,16 +179,15 @@ timeline_maker leftover_wal::origin_of(timeline_id timeline) const {
 // Without a deadline the server's tasks go first.
 bool leftover_wal::is_over(boot_time deadline) const {
     if (host_.stopped() || platform::boot_now() >= deadline) return true;
-    return deadline == boot_time::max() && !is_idle();
+    return deadline == boot_time::max() && (!is_idle() || current_timeline() != sorted_for_);
 }
 
 // A standby with archive_mode = on has no archiver, and removes WAL whether it was archived or not.
 task<duration> leftover_wal::archive_leftovers(boot_time deadline, duration renewal) {
     const boot_time latest = deadline + leftover_renewals * renewal;
     co_await archiver_.give_marks_back();
-    auto waiting = co_await server_.read_disk(
-        async::job(postgres::waiting_for_archiver, server_.settings().data_directory),
-        archive_look_limit);
+    const bool last_chance = deadline != boot_time::max();
+    auto waiting = co_await sort_out(last_chance);
     if (!waiting || waiting->empty()) co_return archive_pause::seldom;
     co_await archiver_.ask();
     if (archiver_.facts().mode != "on") co_return archive_pause::seldom;
@@ -112,10 +196,6 @@ task<duration> leftover_wal::archive_leftovers(boot_time deadline, duration rene
             if (!is_over(deadline)) co_await skip_if_filled(name);
         co_return archive_pause::seldom;
     }
-    co_await leave_out_foreign(*waiting);
-    const bool last_chance = deadline != boot_time::max();
-    co_await withhold_discarded(*waiting, last_chance);
-    if (waiting->empty()) co_return archive_pause::seldom;
     std::optional<archive_trials> trials;
     if (last_chance || trials_.due(platform::boot_now())) trials = trials_;
     archive_round round(std::move(*waiting), std::move(trials));
@@ -144,28 +224,32 @@ task<duration> leftover_wal::archive_leftovers(boot_time deadline, duration rene
     co_return archive_pause::soon;
 }
 
-task<void> leftover_wal::withhold_discarded(std::vector<std::string>& waiting, bool last_chance) {
-    withheld_.clear();
-    const cluster_state* const state = cluster_.state();
-    const std::uint64_t size = archiver_.segment_size();
-    if (state == nullptr || size == 0) co_return;
-    std::string awaited;
-    for (const std::string& name : waiting) {
-        const auto own = postgres::parse_segment_name(name, size);
-        const auto fork =
-            own ? awaited_segment(*state, store_.now().ledger, known_, *own, size) : std::nullopt;
-        if (!fork) continue;
-        withheld_.insert(name);
-        awaited = postgres::segment_name(*fork, size);
+// Withholds the files that are discarded or may be, and returns those that are left to archive.
+task<result<std::vector<std::string>>> leftover_wal::sort_out(bool is_decided) {
+    const fs::path data = server_.settings().data_directory;
+    sorted_for_ = current_timeline();
+    is_decided = is_decided || sorted_for_ != 0;
+    if (is_decided) in_doubt_since_.reset();
+    if (!is_decided && !in_doubt_since_) in_doubt_since_ = platform::boot_now();
+    const auto found =
+        co_await server_.read_disk(async::job(read_unarchived, data), archive_look_limit);
+    if (!found) co_return found.error();
+    if (found->names.empty()) co_return found->names;
+    if (!is_decided) is_decided = co_await has_nobody_to_ask();
+    std::vector<std::string> kept;
+    if (is_decided) {
+        kept = found->names;
+        co_await leave_out_foreign(kept);
     }
-    // The ledger may be some seconds old.
-    if (last_chance && !awaited.empty()) {
-        std::string command = co_await archiver_.restore_command();
-        const auto there =
-            co_await archive_has(server_, std::move(command), std::move(awaited), fork_probe_limit);
-        if (there.value_or(false)) withheld_.clear();
-    }
-    std::erase_if(waiting, [this](const std::string& name) { return withheld_.contains(name); });
+    std::set<std::string> withheld(found->names.begin(), found->names.end());
+    for (const std::string& name : kept)
+        if (!is_discarded_file(name, found->segment_size)) withheld.erase(name);
+    const bool has_grown = !std::ranges::includes(withheld_, withheld);
+    const pid_t to_wake = found->withheld.size() > withheld.size() ? local_.last().postmaster : 0;
+    auto waiting = co_await server_.read_disk(
+        async::job(change_withheld, data, withheld, has_grown, to_wake), archive_look_limit);
+    if (waiting) withheld_ = std::move(withheld);
+    co_return waiting;
 }
 
 // A person has promoted this server without repld. A restore would follow that timeline if it were

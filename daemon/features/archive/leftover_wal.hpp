@@ -2,6 +2,7 @@
 // and removes WAL whether it was archived or not (docs/decisions/0011).
 #pragma once
 
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -30,6 +31,10 @@ public:
     task<duration> run_round();
     // The last round before pg_wal is changed. The result names the files that are left.
     task<std::string> finish(boot_time deadline, duration renewal);
+    // On a primary, whose WAL is no longer in doubt. False: try again.
+    task<bool> release();
+    // The cluster's newest timeline, if another node is its primary now; otherwise 0.
+    [[nodiscard]] timeline_id current_timeline() const;
 
 private:
     // Nothing is being done to the server.
@@ -37,7 +42,10 @@ private:
     [[nodiscard]] bool is_over(boot_time deadline) const;
     [[nodiscard]] timeline_maker origin_of(timeline_id timeline) const;
     task<duration> archive_leftovers(boot_time deadline, duration renewal);
-    task<void> withhold_discarded(std::vector<std::string>& waiting, bool last_chance);
+    [[nodiscard]] bool has_heard_of_failover() const;
+    [[nodiscard]] bool is_discarded_file(const std::string& name, std::uint64_t size) const;
+    task<bool> has_nobody_to_ask();
+    task<result<std::vector<std::string>>> sort_out(bool is_decided);
     task<void> leave_out_foreign(std::vector<std::string>& waiting);
     task<bool> skip_if_filled(std::string name);
     task<archive_answer> archive_one(std::string name);
@@ -46,6 +54,7 @@ private:
     task<bool> settle(std::string name, archived_copy there);
 
     cluster_service& cluster_;
+    peer_service& peers_;
     server_service& local_;
     host_service& host_;
     postgres::local_server& server_;
@@ -55,6 +64,8 @@ private:
     archive_trials trials_{};
     copy_inquiry inquiry_{};
     std::set<std::string> withheld_{};  // by the last round
+    timeline_id sorted_for_ = 0;        // current_timeline() then
+    std::optional<boot_time> in_doubt_since_{};
 };
 
 }  // namespace repld

@@ -57,6 +57,12 @@ bool is_placeholder(const std::string& command) {
            std::find(idle.begin(), idle.end(), name) != idle.end();
 }
 
+bool discards_files(const std::string& command) {
+    const std::vector<std::string> words = shell_words(command);
+    if (words.empty() || !is_placeholder(command) || words.front().ends_with("false")) return false;
+    return words.front() != "exit" || words.size() == 1 || words[1] == "0";
+}
+
 std::vector<std::string> required_programs(const std::string& command) {
     static const std::set<std::string> harmless_builtins{"test", "[",    "echo",  "printf",
                                                          ":",    "true", "false", "umask"};

@@ -27,6 +27,7 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr std::string_view ready_suffix = ".ready";
+constexpr std::string_view withheld_suffix = ".withheld";
 constexpr std::size_t list_bytes_max = 64 * 1024 * 1024;
 
 fs::path status_folder(const fs::path& data_directory) {
@@ -36,6 +37,16 @@ fs::path status_folder(const fs::path& data_directory) {
 fs::path status_file(const fs::path& data_directory, const std::string& name, archive_state state) {
     return status_folder(data_directory) /
            (name + (state == archive_state::ready ? ".ready" : ".done"));
+}
+
+fs::path withheld_file(const fs::path& data_directory, const std::string& name) {
+    return status_folder(data_directory) / (name + std::string(withheld_suffix));
+}
+
+// The archiver or a restartpoint may have been quicker.
+result<void> rename_status(const fs::path& from, const fs::path& to) {
+    if (::rename(from.c_str(), to.c_str()) == 0 || errno == ENOENT) return {};
+    return platform::path_error("rename file", from, errno);
 }
 
 result<void> put_status(const fs::path& path) {
@@ -70,6 +81,16 @@ result<std::vector<std::string>> listed_in(const fs::path& folder) {
     return names;
 }
 
+result<std::vector<std::string>> with_status(const fs::path& data_directory,
+                                             std::string_view suffix) {
+    auto names = listed_in(status_folder(data_directory));
+    if (!names) return names;
+    std::erase_if(*names, [&](const std::string& name) { return !name.ends_with(suffix); });
+    for (std::string& name : *names) name.resize(name.size() - suffix.size());
+    std::sort(names->begin(), names->end(), goes_first);
+    return names;
+}
+
 }  // namespace
 
 archive_state archive_state_of(const fs::path& data_directory, const std::string& name) {
@@ -84,6 +105,10 @@ result<void> set_archive_state(const fs::path& data_directory, const std::string
                                archive_state wanted) {
     const fs::path ready = status_file(data_directory, name, archive_state::ready);
     const fs::path done = status_file(data_directory, name, archive_state::done);
+    if (auto moved = rename_status(withheld_file(data_directory, name),
+                                   wanted == archive_state::done ? done : ready);
+        !moved)
+        return moved;
     if (wanted == archive_state::done) {
         if (::rename(ready.c_str(), done.c_str()) == 0) return {};
         return put_status(done);
@@ -93,12 +118,57 @@ result<void> set_archive_state(const fs::path& data_directory, const std::string
 }
 
 result<std::vector<std::string>> waiting_for_archiver(const fs::path& data_directory) {
-    auto names = listed_in(status_folder(data_directory));
-    if (!names) return names;
-    std::erase_if(*names, [](const std::string& name) { return !name.ends_with(ready_suffix); });
-    for (std::string& name : *names) name.resize(name.size() - ready_suffix.size());
-    std::sort(names->begin(), names->end(), goes_first);
-    return names;
+    return with_status(data_directory, ready_suffix);
+}
+
+result<std::vector<std::string>> withheld_from_archiver(const fs::path& data_directory) {
+    return with_status(data_directory, withheld_suffix);
+}
+
+result<void> withhold_only(const fs::path& data_directory, const std::set<std::string>& names) {
+    const auto ready = [&](const std::string& name) {
+        return status_file(data_directory, name, archive_state::ready);
+    };
+    // First, so that a tool that is running sees none of them beside a file that is released.
+    for (const std::string& name : names)
+        if (auto moved = rename_status(ready(name), withheld_file(data_directory, name)); !moved)
+            return moved;
+    const auto withheld = withheld_from_archiver(data_directory);
+    if (!withheld) return withheld.error();
+    for (const std::string& name : *withheld) {
+        const fs::path status = withheld_file(data_directory, name);
+        std::error_code failed;
+        const bool is_gone = !fs::exists(data_directory / "pg_wal" / name, failed) && !failed;
+        result<void> changed;
+        if (is_gone || archive_state_of(data_directory, name) == archive_state::done)
+            changed = remove_status(status);
+        else if (!names.contains(name))
+            changed = rename_status(status, ready(name));
+        if (!changed) return changed;
+    }
+    return {};
+}
+
+result<void> withhold_backlog(const fs::path& data_directory) {
+    const auto waiting = waiting_for_archiver(data_directory);
+    if (!waiting) return waiting.error();
+    for (const std::string& name : *waiting)
+        if (auto moved = rename_status(status_file(data_directory, name, archive_state::ready),
+                                       withheld_file(data_directory, name));
+            !moved)
+            return moved;
+    return {};
+}
+
+void end_background_push(const fs::path& data_directory) {
+    const auto found = process::processes_with_argument("archive-push:async");
+    for (const pid_t pid : found.value_or(std::vector<pid_t>())) {
+        const auto words = process::command_line(pid);
+        std::error_code failed;
+        if (words.size() > 2 && words[words.size() - 2] == "archive-push:async" &&
+            fs::equivalent(words.back(), data_directory / "pg_wal", failed))
+            ::kill(pid, SIGTERM);
+    }
 }
 
 std::vector<archived_file> history_to_archive(const fs::path& data_directory, timeline_id last) {
@@ -142,6 +212,8 @@ result<void> prepare_archive(const fs::path& data_directory, const promotion_arc
         const archive_state now = archive_state_of(data_directory, name);
         // Files that this server has not archived since it was the primary.
         if (now == archive_state::ready || now == *wanted) continue;
+        if (std::error_code failed; fs::exists(withheld_file(data_directory, name), failed))
+            continue;
         if (auto set = set_archive_state(data_directory, name, *wanted); !set) return set;
         changed = true;
     }

@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <filesystem>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -24,6 +25,22 @@ namespace repld::postgres {
 // The files that wait for the archiver, in the order in which it takes them. Errors: io.
 [[nodiscard]] result<std::vector<std::string>> waiting_for_archiver(
     const std::filesystem::path& data_directory);
+// Tools that look ahead archive every file with a .ready file, whichever one they are called for.
+// The status file of a withheld file has another suffix, and archive_state_of() calls it open.
+// Errors: io.
+[[nodiscard]] result<std::vector<std::string>> withheld_from_archiver(
+    const std::filesystem::path& data_directory);
+// Of the files that wait or are withheld, withholds exactly `names`, and the others wait. Not
+// durable, since every start as a standby withholds them all.
+[[nodiscard]] result<void> withhold_only(const std::filesystem::path& data_directory,
+                                         const std::set<std::string>& names);
+// Before a start as a standby: a failover may have discarded any of the files that wait, and with
+// archive_mode = always the archiver starts before the daemon can know.
+[[nodiscard]] result<void> withhold_backlog(const std::filesystem::path& data_directory);
+// pgBackRest's asynchronous process outlives the server, and works through the list of .ready files
+// that it has read at its start. It stores a file only as a whole, and the next push restarts it.
+void end_background_push(const std::filesystem::path& data_directory);
+
 // Without this it sleeps for up to a minute after a failure.
 void wake_archiver(pid_t postmaster);
 // The history files in pg_wal of the timelines up to `last`, the newest first.

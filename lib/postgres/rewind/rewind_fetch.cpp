@@ -29,7 +29,6 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr std::uint64_t chunk_bytes = 4 * 1024 * 1024;
-constexpr const char* fetched_name = "pg_wal/repld.fetched";
 constexpr duration archived_segment_limit = std::chrono::minutes(5);
 
 result<void> write_chunk(const fs::path& path, std::uint64_t offset, const std::string& bytes) {
@@ -50,13 +49,13 @@ result<void> write_chunk(const fs::path& path, std::uint64_t offset, const std::
 
 // Returns restore_command; empty: there is none.
 result<std::string> prepare_fetch(const fs::path& data) {
-    if (auto gone = platform::remove_file_durably(data / fetched_name); !gone) return gone.error();
+    if (auto gone = platform::remove_file_durably(data / fetched_wal); !gone) return gone.error();
     return configured_restore_command(data);
 }
 
 // Recovery trusts a file with this name, so only a complete segment gets it.
 result<void> name_segment(const fs::path& data, const std::string& name, const wal_fork& where) {
-    const fs::path fresh = data / fetched_name;
+    const fs::path fresh = data / fetched_wal;
     const platform::unique_fd fd(::open(fresh.c_str(), O_RDONLY | O_CLOEXEC));
     if (!fd.valid() || ::fsync(fd.get()) != 0)
         return platform::path_error("fsync file", fresh, errno);
@@ -68,10 +67,11 @@ result<void> name_segment(const fs::path& data, const std::string& name, const w
     return keep_common_wal(data, where);
 }
 
-// With the function that pg_rewind uses to read files. False: the source no longer has it.
+}  // namespace
+
 task<result<bool>> fetch_from_source(local_server& server, std::string conninfo_text,
                                      std::string name, std::uint64_t size, boot_time deadline) {
-    const fs::path fresh = server.settings().data_directory / fetched_name;
+    const fs::path fresh = server.settings().data_directory / fetched_wal;
     auto opened = co_await open_source(std::move(conninfo_text), until(deadline));
     if (!opened) co_return std::move(opened).error();
     for (std::uint64_t offset = 0; offset < size; offset += chunk_bytes) {
@@ -85,8 +85,6 @@ task<result<bool>> fetch_from_source(local_server& server, std::string conninfo_
     }
     co_return true;
 }
-
-}  // namespace
 
 std::optional<wal_segment> missing_segment(std::string_view words, const wal_fork& where) {
     // could not open file "/data/pg_wal/000000010000000000000002": No such file or directory
@@ -125,7 +123,7 @@ task<result<void>> fetch_segment(local_server& server, std::string conninfo_text
                             "and run \"replctl node rejoin\"",
                             "", "", error_kind::rewind_lacks_wal};
         const auto archived =
-            co_await fetch_archived(server, *archive, name, fetched_name, archived_segment_limit);
+            co_await fetch_archived(server, *archive, name, fetched_wal, archived_segment_limit);
         if (!archived.value_or(false))
             co_return error{errc::refused, "neither the source nor the archive has it", "", "",
                             error_kind::rewind_lacks_wal};

@@ -23,6 +23,13 @@ namespace repld::postgres {
 // Pure. The source has the same segment, since it lies before the fork.
 [[nodiscard]] bool is_common(const wal_segment& segment, const wal_fork& where);
 
+// Copies a segment from the source's pg_wal to `fetched_wal` in the data directory, with the
+// function that pg_rewind uses to read files. False: the source no longer has it.
+inline constexpr const char* fetched_wal = "pg_wal/repld.fetched";
+[[nodiscard]] task<result<bool>> fetch_from_source(local_server& server, std::string conninfo_text,
+                                                   std::string name, std::uint64_t size,
+                                                   boot_time deadline);
+
 // Copies one segment from the source's pg_wal, or else from the archive, and protects it from
 // pg_rewind as keep_common_wal() does. Errors: refused (neither has it),
 // postgres, unreachable, timed_out, io.

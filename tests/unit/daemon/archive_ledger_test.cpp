@@ -57,24 +57,21 @@ TEST_CASE("a ledger without a report searches the last eight forks, and says fro
     CHECK(ledger.unreported == std::set<std::uint64_t>{40, 50, 60, 70, 80, 90, 100, 110});
 }
 
-TEST_CASE("discarded segments wait for the cluster's segment at the fork") {
+TEST_CASE("a segment is discarded from the fork of a promotion on, but not by a restore") {
     constexpr std::uint64_t size = 1U << 20U;
     cluster_state state;
-    state.timelines = {{1}, {2, 1, lsn{20 * size + 512}}};
-    const auto awaited = [&](postgres::segment_number own, api::segment_range waiting,
-                             timeline_id history) {
-        return awaited_segment(state, {waiting}, history, {1, own}, size);
-    };
-    CHECK_FALSE(awaited(19, {2, 20, 20}, 2));
-    CHECK(awaited(20, {2, 20, 21}, 2) == postgres::wal_segment{2, 20});
-    CHECK(awaited(25, {1, 25, 26}, 2) == postgres::wal_segment{2, 20});  // its own, old ledger
-    CHECK(awaited(20, {2, 21, 21}, 1));
-    CHECK_FALSE(awaited(20, {2, 21, 21}, 2));
-    CHECK_FALSE(awaited(20, {1, 0, 21}, 2));  // the primary keeps no ledger
-    state.timelines.push_back({3, 2, lsn{20 * size + 1024}});
-    CHECK(awaited(20, {3, 20, 20}, 3) == postgres::wal_segment{3, 20});
     state.timelines = {{1}};
-    CHECK_FALSE(awaited(20, {1, 20, 21}, 1));
+    CHECK_FALSE(is_discarded(state, {1, 20}, size));
+    state.timelines.push_back({2, 1, lsn{20 * size + 512}});
+    CHECK_FALSE(is_discarded(state, {1, 19}, size));
+    CHECK(is_discarded(state, {1, 20}, size));
+    CHECK_FALSE(is_discarded(state, {2, 20}, size));
+    state.timelines.push_back({3, 1, lsn{21 * size}});  // timeline 2 is a dead end
+    CHECK_FALSE(is_discarded(state, {1, 20}, size));
+    CHECK(is_discarded(state, {1, 21}, size));
+    CHECK(is_discarded(state, {2, 20}, size));
+    state.timelines.back().restored = true;
+    CHECK_FALSE(is_discarded(state, {1, 21}, size));
 }
 
 TEST_CASE("segments are in doubt from a failure until the backlog is gone") {

@@ -15,6 +15,7 @@
 #include "async/disk_worker.hpp"
 #include "core/assert.hpp"
 #include "platform/files.hpp"
+#include "postgres/archive/archive_status.hpp"
 #include "postgres/client/causes.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/format/conf_files.hpp"
@@ -495,6 +496,7 @@ std::function<result<void>()> server_starter::file_edits(const run& current,
         if (done && plan.erase_torn_record) done = erase_torn_record(data, *current.torn);
         if (done) done = prepare(data, *current.upstream, owner, own_settings, gate);
         if (!done) return done;
+        static_cast<void>(withhold_backlog(data).has_value());  // no reason to stay down
         for (fs::path& slot : install_slot_files(data, slots))
             current.installed->push_back(std::move(slot));
         return done;
