@@ -55,8 +55,8 @@ groups:
           summary: "Cluster {{ $labels.cluster }}: clients cannot commit on {{ $labels.node }}{{ range printf `repld_commits_possible{cluster=%q} == 0` $labels.cluster | query }} ({{ .Labels.reason }}){{ end }}. Run \"replctl cluster show\"."
           docs: docs/recover.md
 
-      # RepldDataLost: an acknowledged commit may be gone. In synchronous mode that takes a synchronous_commit below "on" for the
-      # server, a role, a database or a subscription. repld cannot see a client's own SET.
+      # RepldDataLost: an acknowledged commit is gone, or may be. In synchronous mode it fires only once that is known, unless
+      # synchronous_commit was below "on" for the server, a role, a database or a subscription.
       # The threshold ignores the WAL page that every server writes itself. Resolves when the member returns.
       - alert: RepldDataLost
         expr: max by (cluster, member) (repld_member_lost_bytes) > 8192
@@ -67,20 +67,18 @@ groups:
 
       # The same while the amount is unknown.
       - alert: RepldDataLost
-        expr: max by (cluster, member) (repld_member_lost_bytes) <= 8192 and on (cluster) repld_failover_timestamp_seconds{loss!="none"}
+        expr: max by (cluster, member) (repld_member_lost_bytes) <= 8192 and on (cluster) repld_failover_timestamp_seconds{loss!="none",synchronous=""}
         labels: {severity: warning, amount: unknown}
         annotations:
           summary: "Cluster {{ $labels.cluster }} failed over, and the last acknowledged commits may exist only on {{ $labels.member }}. Bring it back to find out."
           docs: docs/lost-rows.md#see-what-was-lost
 
-      # Once that member has rejoined, its discarded transactions are counted. One of the next two fires for an hour.
+      # Once that member has rejoined, its discarded transactions are counted. This fires until the loss is acknowledged.
       - alert: RepldDataLost
-        expr: |
-          last_over_time(repld_given_up_transactions[1h]) > 0 and time() - last_over_time(repld_given_up_timestamp_seconds[1h]) < 3600
-          unless last_over_time(repld_given_up_timestamp_seconds[1h]) == last_over_time(repld_given_up_unacknowledged_timestamp_seconds[1h])
+        expr: max by (cluster, member) (repld_lost_transactions) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: {{ $labels.node }} discarded {{ $value }} unreplicated transactions when it rejoined. Run replctl cluster lost to list their rows."
+          summary: "Cluster {{ $labels.cluster }} has lost {{ $value }} transactions that {{ $labels.member }} had. Run replctl cluster lost to list their rows, and then replctl cluster lost --acknowledge."
           docs: docs/lost-rows.md#see-what-was-lost
 
       - alert: RepldTailDiscarded
@@ -89,20 +87,24 @@ groups:
           and last_over_time(repld_given_up_timestamp_seconds[1h]) == last_over_time(repld_given_up_unacknowledged_timestamp_seconds[1h])
         labels: {severity: info}
         annotations:
-          summary: "Cluster {{ $labels.cluster }}: {{ $labels.node }} discarded {{ $value }} transactions when it rejoined. None had been acknowledged, unless its client lowered synchronous_commit with SET or cancelled its wait."
+          summary: "Cluster {{ $labels.cluster }}: {{ $labels.node }} discarded {{ $value }} transactions when it rejoined. No client had been told that they had committed."
           docs: docs/lost-rows.md#see-what-was-lost
 
       # Every failover fires one of the next two for an hour, even if repld restarts.
       - alert: RepldFailover
-        expr: time() - max by (cluster, failed, promoted, timeline) (max_over_time(repld_failover_timestamp_seconds{loss="none"}[1h])) < 3600
+        expr: |
+          time() - max by (cluster, failed, promoted, timeline) (max_over_time(repld_failover_timestamp_seconds{loss="none"}[1h])
+          or max_over_time(repld_failover_timestamp_seconds{synchronous="true"}[1h])) < 3600
         labels: {severity: info}
         annotations:
-          summary: "Cluster {{ $labels.cluster }} failed over from {{ $labels.failed }} to {{ $labels.promoted }} without loss. Run \"replctl cluster explain\"."
+          summary: "Cluster {{ $labels.cluster }} failed over from {{ $labels.failed }} to {{ $labels.promoted }} with no known loss. Run \"replctl cluster explain\"."
           docs: docs/recover.md
 
       # In asynchronous mode, the loss is unknown while the failed host is away.
       - alert: RepldFailover
-        expr: time() - max by (cluster, failed, promoted, timeline) (max_over_time(repld_failover_timestamp_seconds{loss!="none"}[1h])) < 3600
+        expr: |
+          time() - max by (cluster, failed, promoted, timeline) (max_over_time(repld_failover_timestamp_seconds{loss!="none",synchronous=""}[1h])) < 3600
+          unless on (cluster, timeline) max_over_time(repld_failover_timestamp_seconds{loss="none"}[1h])
         labels: {severity: warning}
         annotations:
           summary: "Cluster {{ $labels.cluster }} failed over from {{ $labels.failed }} to {{ $labels.promoted }}, and may have lost commits. Run \"replctl cluster explain\"."

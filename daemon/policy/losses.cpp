@@ -55,16 +55,20 @@ bool is_own_tail(const damage_entry& tail, const damage_entry& failover) {
 }
 
 failover_loss loss_of_failover(const damage_list& record, const damage_entry& entry) {
-    bool proven = true;
+    bool proven = false;
+    bool doubted = false;
     for (const damage_entry& each : record) {
         if (!is_tail_of(each, entry)) continue;
         const failover_loss loss = loss_of_tail(record, each);
         if (loss == failover_loss::known) return loss;
-        if (is_own_tail(each, entry) && loss != failover_loss::none) proven = false;
+        if (!is_own_tail(each, entry)) continue;
+        proven = proven || loss == failover_loss::none;
+        doubted = doubted || (loss != failover_loss::none && each.tail->transactions > 0);
     }
     if (!is_settled(record, entry)) return entry.failover->estimate;
     // With synchronous_commit = off, an acknowledged commit may never have reached the WAL.
-    return proven && !entry.failover->bypassed ? failover_loss::none : failover_loss::unknown;
+    return proven && !doubted && !entry.failover->bypassed ? failover_loss::none
+                                                           : failover_loss::unknown;
 }
 
 bool is_alarming_tail(const damage_list& record, const damage_entry& entry) {

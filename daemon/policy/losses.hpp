@@ -1,5 +1,5 @@
 // Whether commits that clients were told had succeeded are gone: the verdict on the failovers and
-// the tails in the record of damage (R58). Pure.
+// the tails in the record of damage (R59). Pure.
 #pragma once
 
 #include <optional>

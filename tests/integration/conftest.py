@@ -139,6 +139,7 @@ class Shelf:
             _labs.append(self._lab)
             self._build(self._lab)
         self._lab.restore_synchronous()
+        self._lab.acknowledge_losses()
         return self._lab
 
     def drop(self):

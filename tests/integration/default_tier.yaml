@@ -27,6 +27,9 @@ lost:
   - test_lost.py::test_the_report_is_the_net_effect
   # Lost rows were rewound before they had been saved.
   - test_lost.py::test_a_rewind_waits_until_the_primary_has_told_the_fork
+  # The only copy of lost rows expired unread; a cancelled wait was recorded as no loss.
+  - test_damage.py::test_lost_commits_stay_until_they_are_acknowledged
+  - test_damage.py::test_a_commit_that_returned_early_is_lost[cancel]
 major_upgrade:
   - test_major_upgrade.py::test_upgrade
   # Two writers: the pause is ended by force during an upgrade.

@@ -127,7 +127,8 @@ def test_a_standby_whose_wal_has_shrunk_waits_for_a_holder_or_an_operator(new_la
     assert orders(new) < ORDERS
     lab.start_daemon(old)
     assert lab.wait_healthy(90) is new   # that loss was accepted, so nothing holds the rewind back
-    assert wait_for(lambda: events(new, "failover_summary"), 30, "the summary")[-1]["evidence"]["loss"] != "none"
+    evidence = wait_for(lambda: events(new, "failover_summary"), 30, "the summary")[-1]["evidence"]
+    assert evidence["loss"] != "none" and evidence["synchronous"] == "false"
 
 
 def test_a_former_primary_with_damaged_wal_fetches_it_from_a_standby(new_lab):
@@ -166,7 +167,8 @@ def test_a_member_with_lost_commits_is_not_rewound_until_an_operator_decides(new
         assert old.replctl(*words, check=False, limit=120).code == 2
     witness.replctl("cluster", "resume", "--accept-data-loss", "--dry-run")
     holds_for(3, lambda: orders(old) == ORDERS, "the former primary keeps its commits")
-    assert new.replctl("cluster", "explain", form="json", check=False).json["last_failover"]["loss"] != "none"
+    summary = new.replctl("cluster", "explain", form="json", check=False).json["last_failover"]
+    assert summary["loss"] != "none" and not summary.get("synchronous")
     witness.replctl(*shlex.split(example("recover.md#a-failover-has-lost-confirmed-commits"), comments=True)[1:])
     assert lab.wait_healthy(90) is new
     wait_for(lambda: events(new, "confirmed_wal_lost"), 30, "the event is stored")

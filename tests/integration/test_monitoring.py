@@ -178,7 +178,8 @@ def test_no_failover_and_lost_transactions(watched):
              == [old.node_name], 20, "the old primary tells of its loss")
     wait_series(watcher, "repld_member_lost_bytes", ("node",), set(), 20 * MINUTE)
     wait_firing(watcher, {"RepldDataLost"}, 20 * MINUTE)
-    wait_silent(watcher, {"RepldNoFailover standbys"}, 40 * MINUTE)
+    new.replctl("cluster", "lost", "--acknowledge")
+    wait_silent(watcher, {"RepldNoFailover standbys", "RepldDataLost"}, 40 * MINUTE)
 
 
 def test_a_primary_that_cannot_commit_is_critical(watched):
@@ -279,7 +280,7 @@ def test_a_discarded_tail_in_synchronous_mode(new_lab, setting):
         if setting:
             wait_firing(watcher, {"RepldDataLost"}, 20 * MINUTE)
         failure.rejoin()
-        wait_series(watcher, 'ALERTS{alertname=~"RepldDataLost|RepldTailDiscarded",alertstate="firing",node="n1"}', ("alertname",),
+        wait_series(watcher, 'ALERTS{alertname=~"RepldDataLost|RepldTailDiscarded",alertstate="firing",severity!="critical",amount=""}', ("alertname",),
                     {("RepldDataLost" if setting else "RepldTailDiscarded",)}, 20 * MINUTE)
         assert ("RepldDataLost" in watcher.fired(600)) == bool(setting)
     finally:
@@ -297,4 +298,4 @@ def test_a_standby_knows_of_roles_whose_commits_do_not_wait_for_it(new_lab):
     old.power_off()
     wait_for(lambda: lab.primaries([new]), 90, "a failover")
     summary = wait_for(lambda: new.replctl("cluster", "explain", form="json", check=False).json.get("last_failover"), 30, "the summary")
-    assert summary["loss"] != "none"
+    assert summary["loss"] != "none" and not summary.get("synchronous")

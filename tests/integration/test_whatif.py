@@ -265,7 +265,8 @@ def test_the_prediction_comes_true(new_lab, name):
     if row["data_loss"] == "none":
         assert record.lost(new) == []
     if new.name != "n1":
-        assert (wait_for(lambda: summary(new), 10, "the summary")["loss"] == "none") == (row["data_loss"] == "none")
+        found = wait_for(lambda: summary(new), 10, "the summary")
+        assert (found["loss"] == "none" or found.get("synchronous", False)) == (row["data_loss"] == "none")
 
 
 def operator_command(row):

@@ -316,6 +316,13 @@ class Lab:
             self.set_synchronous(number, members)
             self._mode_to_restore = None
 
+    def acknowledge_losses(self):
+        """For the next user of the cluster."""
+        for host in self.data_hosts():
+            if os.path.exists(os.path.join(host.dir, "state", "damage.json")) and host.daemon_runs():
+                host.replctl("cluster", "lost", "--acknowledge", check=False)
+                return
+
     def wait_replicated(self, primary):
         """Returns a moment (ns): every standby has all writes that were acknowledged before it, so no failover may lose them."""
         moment = time.monotonic_ns()

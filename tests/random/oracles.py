@@ -175,7 +175,7 @@ def summaries(events, writes, lost, expected):
         before, after = ([write for write in writes if write.timeline == each] for each in (timeline - 1, timeline))
         if before and before[-1].node != summary["failed"] or after and after[0].node != summary["promoted"]:
             yield f"{summary} does not match the writes {before[-1:]} and {after[:1]}"
-        if summary["loss"] == "none" and any(write.timeline == timeline - 1 for write in lost):
+        if (summary["loss"] == "none" or summary.get("synchronous") == "true") and any(write.timeline == timeline - 1 for write in lost):
             yield f"{summary}, but writes of that primary are lost"
 
 

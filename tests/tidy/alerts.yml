@@ -241,8 +241,7 @@ tests:
       - {series: 'repld_waiting_commits{cluster="a",node="n1"}', values: 2x30}
       - {series: 'repld_member_streaming{cluster="a",node="n1",member="n2"}', values: 1x30}
       - {series: 'repld_member_lost_bytes{cluster="a",node="n1",member="n3"}', values: 1048576x30}
-      - {series: 'repld_given_up_transactions{cluster="a",node="n2"}', values: 3x90}
-      - {series: 'repld_given_up_timestamp_seconds{cluster="a",node="n2"}', values: 60x90}
+      - {series: 'repld_lost_transactions{cluster="a",node="n1",member="n2"}', values: 3x70 stale}
       - {series: 'repld_replay_paused{cluster="a",node="n2"}', values: 1x30}
       - {series: 'repld_wal_received_bytes{cluster="a",node="n2"}', values: 2000+1000x30}
       - {series: 'repld_wal_replayed_bytes{cluster="a",node="n2"}', values: 1000x30}
@@ -324,9 +323,9 @@ tests:
             exp_annotations:
               summary: "Cluster a failed over without 1MiB of WAL that only n3 has. Those transactions are lost, including acknowledged commits. Once it has rejoined, replctl cluster lost lists their rows."
               docs: docs/lost-rows.md#see-what-was-lost
-          - exp_labels: {severity: warning, cluster: a, node: n2}
+          - exp_labels: {severity: warning, cluster: a, member: n2}
             exp_annotations:
-              summary: "Cluster a: n2 discarded 3 unreplicated transactions when it rejoined. Run replctl cluster lost to list their rows."
+              summary: "Cluster a has lost 3 transactions that n2 had. Run replctl cluster lost to list their rows, and then replctl cluster lost --acknowledge."
               docs: docs/lost-rows.md#see-what-was-lost
       - {alertname: RepldDataLost, eval_time: 80m, exp_alerts: []}
       - alertname: RepldReplayPaused
@@ -409,6 +408,7 @@ tests:
       - {series: 'repld_given_up_transactions{cluster="a",node="n1"}', values: _x10 2x19 5x10}
       - {series: 'repld_given_up_timestamp_seconds{cluster="a",node="n1"}', values: _x10 600x19 1800x10}
       - {series: 'repld_given_up_unacknowledged_timestamp_seconds{cluster="a",node="n1"}', values: _x10 600x4 stale}
+      - {series: 'repld_lost_transactions{cluster="a",node="n1",member="n1"}', values: _x30 5x10}
       - {series: 'repld_member_lost_bytes{cluster="a",node="n2",member="n1"}', values: 200x9 stale}
       - {series: 'repld_failover_timestamp_seconds{cluster="a",node="n2",failed="n1",loss="none"}', values: 0x40}
       - {series: 'repld_member_lost_bytes{cluster="b",node="n2",member="n1"}', values: 0x9 stale}
@@ -423,7 +423,7 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: a, node: n1, severity: info}
             exp_annotations:
-              summary: "Cluster a: n1 discarded 2 transactions when it rejoined. None had been acknowledged, unless its client lowered synchronous_commit with SET or cancelled its wait."
+              summary: "Cluster a: n1 discarded 2 transactions when it rejoined. No client had been told that they had committed."
               docs: docs/lost-rows.md#see-what-was-lost
       - {eval_time: 35m, alertname: RepldTailDiscarded, exp_alerts: []}
 
@@ -440,11 +440,30 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: a, failed: n1, promoted: n2, timeline: "2", severity: info}
             exp_annotations:
-              summary: Cluster a failed over from n1 to n2 without loss. Run "replctl cluster explain".
+              summary: Cluster a failed over from n1 to n2 with no known loss. Run "replctl cluster explain".
               docs: docs/recover.md
           - exp_labels: {cluster: b, failed: n1, promoted: n2, timeline: "2", severity: warning}
             exp_annotations:
               summary: Cluster b failed over from n1 to n2, and may have lost commits. Run "replctl cluster explain".
+              docs: docs/recover.md
+
+  - name: no warning for an unknown loss in synchronous mode, or once there is proof of none
+    interval: 1m
+    input_series:
+      - {series: 'repld_failover_timestamp_seconds{cluster="a",failed="n1",promoted="n2",timeline="2",loss="unknown",synchronous="true"}', values: 0x20}
+      - {series: 'repld_failover_timestamp_seconds{cluster="b",failed="n1",promoted="n2",timeline="2",loss="unknown"}', values: 0x5 stale}
+      - {series: 'repld_failover_timestamp_seconds{cluster="b",failed="n1",promoted="n2",timeline="2",loss="none"}', values: _x6 0x14}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: RepldFailover
+        exp_alerts:
+          - exp_labels: {cluster: a, failed: n1, promoted: n2, timeline: "2", severity: info}
+            exp_annotations:
+              summary: Cluster a failed over from n1 to n2 with no known loss. Run "replctl cluster explain".
+              docs: docs/recover.md
+          - exp_labels: {cluster: b, failed: n1, promoted: n2, timeline: "2", severity: info}
+            exp_annotations:
+              summary: Cluster b failed over from n1 to n2 with no known loss. Run "replctl cluster explain".
               docs: docs/recover.md
 
   - name: a degraded pair fires, and a single node does not

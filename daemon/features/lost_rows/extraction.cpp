@@ -589,7 +589,7 @@ task<result<std::string>> extractor::run(rejoin_server rejoin, bool strayed) {
         std::vector<std::uint32_t> xids = attempt.user_transactions();
         co_await record(attempt.fork(), std::move(tail), std::move(xids));
     } else if (const auto failover = unsettled_failover(services_);
-               failover && !attempt.unanswered() && attempt.id().empty()) {
+               failover && !attempt.unanswered()) {
         const wal_position unknown_fork{failover->timeline, lsn{}};
         const api::tail_facts unexamined;
         co_await record_tail(services_, unknown_fork, unexamined);

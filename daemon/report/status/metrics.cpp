@@ -98,7 +98,7 @@ void add_register(exposition& to, const metrics_facts& f) {
                                   {"promoted", f.failover->promoted},
                                   {"timeline", fmt::to_string(f.failover->timeline)},
                                   {"loss", api::encode(f.failover->loss).get<std::string>()}};
-        if (f.failover->synchronous) labels.emplace_back("synchronous", "true");
+        if (f.failover->synchronous) labels.push_back({"synchronous", "true"});
         to.sample(f.failover_time, labels);
     }
     to.gauge("repld_troubles", "Problems on this host that need an operator; see cluster show.",

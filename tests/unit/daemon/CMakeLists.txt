@@ -8,6 +8,7 @@ repld_unit(daemon
   common_beat_test.cpp
   connection_matrix_test.cpp
   copy_inquiry_test.cpp
+  damage_test.cpp
   database_sizes_test.cpp
   doctor_certificates_test.cpp
   doctor_checks_test.cpp
