@@ -165,6 +165,13 @@ def register_has(host, key):
     return json.dumps(key) in pathlib.Path(host.dir, "state", "register.json").read_text(encoding="utf-8")
 
 
+def recorded_damage(host):
+    """The archive's entries in this member's record of damage, also those that were repaired."""
+    record = pathlib.Path(host.dir, "state", "damage.json")
+    entries = json.loads(record.read_bytes())["entries"] if record.exists() else []
+    return [each for each in entries if each["kind"].startswith("archive")]
+
+
 def unprotected(lab):
     findings = lab.primary().replctl("doctor", form="json", check=False).json["findings"]
     return {each["node"] for each in findings if each["check"] == "archive gate"}

@@ -157,7 +157,9 @@ archive:
 archive_gaps:
   - test_archive_gaps.py::test_the_new_primary_fills_the_gap_and_nothing_is_archived_twice
   - test_archive_gaps.py::test_segments_that_were_dropped_in_an_outage_are_archived_afterwards
+  - test_archive_repair.py::test_wal_that_went_to_a_placeholder_is_archived_afterwards[correct]
 discarded_wal:
+  - test_discarded_wal.py::test_no_discarded_wal_is_archived_after_a_boot_by_a_tool_that_looks_ahead[on]
   - test_discarded_wal.py::test_a_restore_ends_on_the_new_timeline_of_a_quiet_cluster
 restore:
   - test_restore.py::test_restored_history_wins

@@ -8,7 +8,7 @@ import signal
 import archived
 from archived import (fail_a_promotion, history_is_archived, promote_by_hand, standby_of, switch_over,
                       unarchived_history)
-from hosts import lose_and_return
+from hosts import lose_and_return, others
 from lab import processes, sandbox
 from lab.lab import wait_for
 
@@ -55,8 +55,8 @@ def test_a_restore_finds_every_archived_row(trio, archive):
 
 
 def test_a_former_primary_archives_what_it_had_not(trio, archive):
-    """Segments that wait for a broken archive when the primary dies. The last of them nobody else has, and a rewind takes
-    them."""
+    """Segments that wait for a broken archive when the primary dies. The last of them nobody else has, and the failover
+    discards them."""
     trio.set_synchronous(0)
     archive.add_row()
     archive.stop()
@@ -67,12 +67,14 @@ def test_a_former_primary_archives_what_it_had_not(trio, archive):
     trio.wait_replicated(old)
     for (pid,) in old.sql("select pid from pg_stat_replication"):
         processes.send(pid, signal.SIGSTOP)
+    discarded = []
     for number in range(2):
         old.sql(f"create table unsent{number} as select 1")
-        missing.append(old.switch_wal())
+        discarded.append(old.switch_wal())
     told = len(old.log_text())
     lose_and_return(trio, old, archive.go_on_with_a_row)
     wait_for(lambda: all(archived.has_segment(archive.path, name) for name in missing), 60, "archived after all")
+    assert not any(os.path.exists(os.path.join(archive.path, name)) for name in discarded)
     assert "rewound to" in old.log_text()[told:]
     trio.primary().replctl("cluster", "settings", "max_lag", "16MB")
     last, _ = archive.add_row()
@@ -87,18 +89,27 @@ def test_a_restore_after_a_promotion_that_fails(trio, archive):
     assert archive.restored_rows() == list(range(1, last + 1))
 
 
-def test_a_slow_archive_gets_diverged_wal_before_the_rewind(trio, archive):
+def test_a_slow_archive_gets_the_backlog_before_the_rewind(trio, archive):
     trio.set_synchronous(0)
     archive.add_row()
     archive.stop()
     old = trio.primary()
     command = old.value("show archive_command")
     old.replctl("cluster", "settings", "max_lag", "128MB")
+    missing = [archive.add_row(wait=False)[1] for _ in range(4)]
+    old.sql("create table after_the_backlog ()")
+    trio.wait_replicated(old)
     for (pid,) in old.sql("select pid from pg_stat_replication"):
         processes.send(pid, signal.SIGSTOP)
-    missing = [archive.add_row(wait=False)[1] for _ in range(4)]
+    archive.add_row(wait=False)
     old.sql(f"alter system set archive_command = 'sleep 1.5; {command}'")
+    for host in others(trio, old):   # or the new primary fills the gap
+        host.sql("alter system set restore_command = ''")
+        host.sql("select pg_reload_conf()")
     lose_and_return(trio, old, archive.go_on_with_a_row)
+    for host in others(trio, old):
+        host.sql("alter system reset restore_command")
+        host.sql("select pg_reload_conf()")
     old.sql("alter system reset archive_command")
     old.sql("select pg_reload_conf()")
     trio.primary().replctl("cluster", "settings", "max_lag", "16MB")

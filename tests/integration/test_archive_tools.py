@@ -5,8 +5,9 @@ import shutil
 import pytest
 
 import archived
-from archived import (fail_a_promotion, history_is_archived, promote_by_hand, standby_of, start_restored,
-                      switch_over)
+from archived import (fail_a_promotion, history_is_archived, promote_by_hand, recorded_damage, standby_of,
+                      start_restored, switch_over, timeline_of)
+from conftest import PATIENT
 from hosts import copy_whole, folder, lose_and_return
 from lab.lab import wait_for
 from lab.versions import fetched
@@ -54,18 +55,20 @@ def pgbackrests():
     return [program for program in found if program]
 
 
-def test_pgbackrest(trio):
-    repository = folder(trio, "pgbackrest")
+def set_up_pgbackrest(lab, options=""):
+    """Takes a backup too. Returns a function that gives a host's command."""
+    repository = folder(lab, "pgbackrest")
 
     def tool(host):
         path = os.path.join(host.dir, "pgbackrest.conf")
         with open(path, "w", encoding="utf-8") as file:
             file.write(f"[global]\nrepo1-path={repository}\nlog-level-file=off\nlock-path={host.dir}/lock\nstart-fast=y\n"
+                       f"spool-path={host.dir}/spool\n{options}"
                        f"[main]\npg1-path={host.data}\npg1-socket-path={host.run_dir}\npg1-port={host.port}\n"
                        "pg1-user=postgres\n")
         return [program, f"--config={path}", "--stanza=main"]
 
-    primary = trio.primary()
+    primary = lab.primary()
     for program in pgbackrests():
         made = primary.run(*tool(primary), "stanza-create", check=False)
         if "VersionNotSupportedError" not in made.err + made.out:
@@ -73,9 +76,56 @@ def test_pgbackrest(trio):
     else:
         pytest.skip("no pgBackRest that knows this version of PostgreSQL is installed")
     assert made.code == 0, made
-    archive_by(trio, lambda host: " ".join([*tool(host), "archive-push", "%p"]),
-               lambda host: " ".join([*tool(host), "archive-get", "%f", "%p"]))
-    primary.run(*tool(primary), "--type=full", "backup", limit=180)
+    commands = {host: tool(host) for host in lab.data_hosts()}
+    archive_by(lab, lambda host: " ".join([*commands[host], "archive-push", "%p"]),
+               lambda host: " ".join([*commands[host], "archive-get", "%f", "%p"]))
+    primary.run(*commands[primary], "--type=full", "backup", limit=180)
+    return commands.get
+
+
+@pytest.mark.parametrize("asynchronous", ["n", "y"])
+def test_a_quiet_cluster_records_no_damage_in_ten_changes_of_primary(new_lab, asynchronous):
+    """Some follow each other before the archive is verified, and a backup expires the older WAL on the way."""
+    lab = new_lab()
+    lab.build(data=2, settings_=PATIENT, options={"initdb": ["--wal-segsize=1"], "postgres": {"archive_mode": "on"}})
+    lab["n1"].sql("create table kept (n int)")
+    tool = set_up_pgbackrest(lab, f"repo1-retention-full=1\ncompress-type=lz4\narchive-async={asynchronous}\n")
+
+    def is_sound():
+        primary = lab.primary()
+        answer = primary.replctl("node", "status", form="json", check=False).json["server"]["archive_path"]["answer"]
+        return answer == "yes" and primary.replctl("cluster", "show", check=False).code == 0
+
+    changes = ("switchover", "lost host", "crash", "switchover", "switchover", "lost host", "lost host", "switchover", "crash",
+               "switchover")
+    for number, change in enumerate(changes):
+        old = lab.primary()
+        old.sql("insert into kept values (%s)", [number + 1])
+        if change == "switchover":
+            switch_over(lab, standby_of(lab))
+        elif change == "lost host":
+            lose_and_return(lab, old)
+        else:
+            timeline = timeline_of(old)
+            old.kill_postmaster()
+            wait_for(lambda timeline=timeline: timeline_of(lab.primary()) > timeline, 60, "a promotion")
+        primary = lab.wait_healthy(90)
+        if number == 4:
+            primary.run(*tool(primary), "--type=full", "backup", limit=180)
+        if number % 3 == 2:
+            wait_for(is_sound, 120, "the archive is verified")
+    last = archived_by_tool(lab)
+    wait_for(is_sound, 120, "the archive is verified")
+    for host in lab.hosts.values():
+        assert recorded_damage(host) == []
+        assert host.replctl("cluster", "show", check=False).code == 0
+    target = folder(lab, "restored")
+    primary.run(*tool(primary), f"--pg1-path={target}", "restore", limit=180)
+    assert start_restored(primary, target) == list(range(1, last + 1))
+
+
+def test_pgbackrest(trio):
+    tool, primary = set_up_pgbackrest(trio), trio.primary()
     last = last_after_all(trio)
 
     target = folder(trio, "restored")

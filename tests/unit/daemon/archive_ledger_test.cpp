@@ -74,6 +74,40 @@ TEST_CASE("a segment is discarded from the fork of a promotion on, but not by a 
     CHECK_FALSE(is_discarded(state, {1, 21}, size));
 }
 
+TEST_CASE("a segment counts as dropped only if no other command can have archived it") {
+    api::archive_ledger ledger{.waiting = {1, 5, 5}, .in_use = true};
+    const auto survey = [&](std::uint64_t begin, bool discards, bool was_stuck) {
+        note_dropped(ledger, std::exchange(ledger.waiting, {1, begin, begin}), discards, was_stuck);
+    };
+    survey(6, false, false);
+    survey(7, true, false);
+    survey(9, true, false);
+    survey(10, false, false);
+    survey(11, false, false);
+    survey(14, true, true);
+    CHECK(ledger.unverified == api::segment_set{{1, 6, 10}, {1, 11, 14}});
+    CHECK(ledger.dropped == api::segment_set{{1, 7, 9}, {1, 11, 14}});
+    CHECK(continue_ledger(ledger, path_to_timeline_4()).dropped ==
+          api::segment_set{{1, 7, 9}, {1, 11, 20}});
+    ledger = {.waiting = {1, 5, 5}, .discards = true};
+    survey(9, true, false);
+    CHECK(ledger.unverified.empty());  // no backup depends on this archive
+}
+
+TEST_CASE("a new primary verifies what its predecessor could not fetch") {
+    const auto ledger =
+        continue_ledger({.waiting = {1, 17, 17}, .unfetched_from = 12}, path_to_timeline_4());
+    CHECK(ledger.unverified == api::segment_set{{1, 12, 20}, {2, 20, 23}});
+    CHECK(ledger.unfetched_from == 0);
+}
+
+TEST_CASE("a placeholder that fails discards nothing") {
+    for (const char* command : {"/bin/true", "true %p", ":", "cd .", "exit 0"})
+        CHECK(postgres::discards_files(command));
+    for (const char* command : {"", "/bin/false", "exit 1", "true && push %p"})
+        CHECK_FALSE(postgres::discards_files(command));
+}
+
 TEST_CASE("segments are in doubt from a failure until the backlog is gone") {
     archiver_doubt doubt;
     using range = api::segment_range;
