@@ -40,12 +40,15 @@ def test_lost_rows(new_cluster):
     wait_for(lambda: "standby promote" in n2.run("replctl cluster explain", check=False).stdout, "the advice")
     reader.follow("recover.md#the-last-commits-are-lost", on="n2")
     n1.boot()
-    cluster.wait_healthy()
+    wait_for(lambda: sql(n2, "select state from pg_stat_replication") == [("streaming",)], "n1 has rejoined", 90)
     for section in ("lost-rows.md#see-what-was-lost", "lost-rows.md#get-the-rows"):
         assert "orders" in reader.follow(section, on="n2", user="postgres")
     assert sql(n2, "table orders") == []
     reader.follow("lost-rows.md#restore-them", on="n2", user="postgres")
     assert sql(n2, "table orders") == [(1,)]
+    assert n2.run("replctl cluster show", check=False).returncode == 25
+    reader.follow("lost-rows.md#did-a-client-lose-a-commit", on="n2", user="postgres")
+    cluster.wait_healthy()
 
     reader.follow("footprint.md#switching-file-edits-off")
     reader.follow("uninstall.md#taking-repld-off")

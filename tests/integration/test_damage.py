@@ -84,7 +84,6 @@ def waiting_commit(host):
 
 
 def test_lost_commits_stay_until_they_are_acknowledged(new_lab):
-    """lost-rows.md#did-a-client-lose-a-commit"""
     lab = pair(new_lab, SETTINGS)
     loss = Loss(lab)
     loss.old.sql("insert into orders values (1)")

@@ -115,6 +115,7 @@ def test_pgbench_is_restored(lab):
     wait_for(lambda: incident["id"] in loss.new.replctl("cluster", "event", "--event", "lost_rows").out, 30, "the event")
     for path in files:
         os.utime(path, (0, 0))
+    loss.new.replctl("cluster", "lost", "--acknowledge")
     assert "No lost transactions" in loss.new.replctl("cluster", "lost").out
     assert not any(map(os.path.exists, files))
 
@@ -548,7 +549,7 @@ def test_bounds_are_declared_and_the_rejoin_continues(lab):
         loss.fail_over()
         loss.rejoin()
         listed = loss.new.replctl("cluster", "lost", check=False)
-    assert listed.code == 25 and "No lost transactions" in listed.out and "lost_rows is off" in listed.err
+    assert listed.code == 25 and "--acknowledge" in listed.out and "lost_rows is off" in listed.err
 
 
 def test_a_failure_is_declared_and_the_rejoin_continues(lab):

@@ -276,7 +276,8 @@ class Play:
     def _daemons_flaw(self):
         for host in self.lab.hosts.values():
             shown = self.lab.glance(host)
-            if problems := [each["text"] for each in shown.get("warnings", []) if not each.get("advisory")]:
+            # Lost commits are judged and acknowledged at the end of the step.
+            if problems := [each["text"] for each in shown.get("warnings", []) if not each.get("advisory") and each["check"] != "lost commits"]:
                 return f"{host.name} warns: {problems}"
             if len(shown.get("nodes", [])) != len(self.lab.hosts) or shown["paused"] or shown["operation"]:
                 return f"{host.name} shows a missing member, a pause or an operation"
@@ -447,6 +448,7 @@ class Play:
         gone = "force-quorum" in commands or "primary: !wipe" in commands
         self.complain("cluster lost", oracles.lost_report([] if gone else lost, present, incidents,
                                                           bool(kinds & {"backend", "postmaster"})))
+        self.ask("cluster", "lost", "--acknowledge")
         failed_over = None if kinds or re.search("!off|!stop|!fill_disk|!break_start|--failover", commands) else False
         if self.forecast:
             row, primary, writer, lost_earlier = self.forecast

@@ -223,7 +223,7 @@ void print_summaries(const session& s, const std::vector<lost_incident>& inciden
     else if (complete && list.open.empty())
         s.out.print("No lost transactions are on record.\n");
     if (!complete)
-        s.out.print(incidents.empty()
+        s.out.print(incidents.empty() && list.open.empty()
                         ? "No lost transactions were found, but the list may be incomplete.\n"
                         : "The list may be incomplete.\n");
     if (list.open.empty()) return;
