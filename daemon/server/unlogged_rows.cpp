@@ -19,8 +19,8 @@ constexpr duration shutdown_state_limit = std::chrono::milliseconds(300);
 
 // One statement that returns a row if any of the tables has one; empty: there are none.
 constexpr const char* unlogged_probe_sql = R"(
-SELECT coalesce(string_agg(format('(SELECT 1 FROM ONLY %s LIMIT 1)', oid::regclass), ' UNION ALL ')
-  || ' LIMIT 1', '') AS probe
+SELECT coalesce('SELECT 1 WHERE ' ||
+  string_agg(format('EXISTS (SELECT FROM ONLY %s)', oid::regclass), ' OR '), '') AS probe
 FROM pg_class WHERE relpersistence = 'u' AND relkind = 'r')";
 
 task<bool> has_live_unlogged_rows(const node_services& node, std::string database) {
