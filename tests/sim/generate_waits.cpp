@@ -157,22 +157,34 @@ void aim_at_hung_standby(schedule& s, dice& d) {
     put_until(s, k::expect_copies, 42s, 44s);
 }
 
+// A primary's host loses power at the end of the fault, which has to come before the calm.
+void finish_shutdowns(schedule& s, dice& d) {
+    duration last{};
+    for (fault& f : s.faults) {
+        if (f.kind != k::shut_down) continue;
+        f.lasts = 1500ms;
+        f.amount = d.between(1500, 9000);
+        last = std::max(last, f.at + f.lasts + std::chrono::milliseconds(f.amount));
+    }
+    put(s, last, k::stop_drained, 1);
+}
+
 // The primary's host is back in time. The others stay up, or go down before or after it.
 void aim_at_unlogged_reboot(schedule& s, dice& d) {
     use_default_mode(s);
     s.settings.synchronous = d.percent(70) ? 1 : 0;
     s.settings.primary_wait = 30s;
     put(s, 500ms, k::unlogged_rows).amount = 1;
-    put(s, 4s, k::shut_down, 1).amount = d.between(500, 9000);
+    put(s, 4s, k::shut_down, 1);
     for (node_id id = 2; id <= s.hosts.size(); ++id)
         if (d.percent(40))
-            put(s, 4s + (d.percent(50) ? d.ms(1000, 2000) : -d.ms(500, 2000)), k::shut_down, id)
-                .amount = d.between(3000, 9000);
-    put(s, 20s, k::stop_drained, 1);
+            put(s, 4s + (d.percent(50) ? d.ms(1000, 2000) : -d.ms(500, 2000)), k::shut_down, id);
+    finish_shutdowns(s, d);
 }
 
-void add_unlogged_rows(schedule& s, dice&) {
+void add_unlogged_rows(schedule& s, dice& d) {
     put(s, 500ms, k::unlogged_rows);
+    finish_shutdowns(s, d);
 }
 
 mix aimed(std::string_view name, std::string_view meaning, std::vector<topology> on,
