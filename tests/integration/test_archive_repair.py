@@ -159,5 +159,6 @@ def test_wal_that_expires_before_it_is_verified_is_no_gap(new_lab, keeps_older_b
     add_unchecked_rows(lab, 1)
     back_up_and_expire(primary, spared)
     configure(primary, "restore_command", None)
-    await_verdict(primary, "yes", 90)
+    # Beside an older backup's segments it looks like a gap, and is filled once it has had 90 s to appear.
+    await_verdict(primary, "yes", 200 if keeps_older_backup else 60)
     assert not recorded_damage(primary) and not warnings(primary) and restores_everything(primary)

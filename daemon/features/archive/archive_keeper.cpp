@@ -163,7 +163,11 @@ task<duration> archive_keeper::serve_primary() {
     archive_step step = archiver_.order.next(*seen);
     if (step.what == archive_step::act::nothing) {
         known_ = living;
+        const auto is_proven = [this] { return is_readable() && !proof_.verdict(); };
+        const bool was_proven = is_proven();
         co_await proof_.run();
+        // It may have found a history file missing.
+        if (!was_proven && is_proven()) co_return archive_pause::soon;
         if (!foreign_.is_due(living)) co_return archive_pause::seldom;
         std::string command = co_await archiver_.restore_command();
         co_await foreign_.look(server_, std::move(command), living);

@@ -47,6 +47,11 @@ result<archived_copy> judge_archived(const fs::path& own, std::uint64_t size, co
     return is_valid(got) ? archived_copy::same : archived_copy::other;
 }
 
+result<bool> has_unarchived_history(const fs::path& data, timeline_id last) {
+    return std::ranges::any_of(postgres::history_to_archive(data, last),
+                               [](const auto& file) { return file.state != archive_state::done; });
+}
+
 // The first number of that timeline from `from` on, or the highest possible one.
 postgres::segment_number next_in(const api::segment_set& set, postgres::wal_segment from) {
     for (const api::segment_range& range : set)
@@ -468,7 +473,10 @@ task<bool> gap_check::explain_absence(postgres::segment_number number) {
         if (present != 0) co_return true;
     }
     // An archive of its own would have all that this primary has archived.
-    co_return co_await lacks_first_segment();
+    const bool begins_later = co_await lacks_first_segment();
+    for (const api::segment_range& leg : path_.legs())
+        if (begins_later && leg.timeline != timeline()) settle(leg);
+    co_return begins_later;
 }
 
 // Segments are archived in order. If none is found, or the fork's own segment has expired, the
@@ -635,6 +643,10 @@ task<bool> gap_check::refill_dropped() {
     co_await requeue_dropped_history();
     const auto available = co_await copies_.list();
     if (!available) co_return false;
+    const auto lacks_history = co_await server_.read_disk(
+        async::job(has_unarchived_history, server_.settings().data_directory, timeline()),
+        gap_step_limit);
+    bool is_finished = true;
     for (const postgres::segment_number number : *available) {
         const postgres::wal_segment segment = path_.segment(number);
         const std::string name = path_.name(number);
@@ -652,8 +664,13 @@ task<bool> gap_check::refill_dropped() {
             }
         }
         if (!is_current() || ledger().discards) co_return false;
-        remove_segments(ledger().dropped, {segment.timeline, number, number + 1});
+        // A restore finds a timeline only by its history file.
+        if (lacks_history.value_or(true) && number == path_.leg_of(segment.timeline)->begin)
+            is_finished = false;
+        else
+            remove_segments(ledger().dropped, {segment.timeline, number, number + 1});
     }
+    if (!is_finished) co_return false;
     const bool is_old = platform::boot_now() >= active_at_ + old_gap_after;
     refill_due_ = platform::boot_now() + (is_old ? old_gap_pause : gap_pause_max);
     co_return is_current();
