@@ -25,6 +25,7 @@
 #include "postgres/clone/clone_swap.hpp"
 #include "postgres/clone/repair.hpp"
 #include "postgres/format/member_mark.hpp"
+#include "postgres/format/wal_fingerprint.hpp"
 #include "postgres/server/control/limits.hpp"
 #include "protocol/state_codec.hpp"
 #include "released.hpp"
@@ -192,6 +193,13 @@ TEST_CASE("compat: a report of lost rows is read whole") {
         REQUIRE(row);
         CHECK_THAT(testing::lost(json::parse(line), api::encode(*row)), Catch::Equals(""));
     }
+}
+
+TEST_CASE("compat: the last WAL record of a paused primary is read") {
+    const std::string text = "2 0/3000148 0/30001C0 4000000000";
+    const auto record = postgres::parse_fingerprint(text + "\n");
+    REQUIRE(record == postgres::wal_fingerprint{2, lsn{0x3000148}, lsn{0x30001C0}, 4000000000});
+    CHECK(postgres::encode(*record) == text);
 }
 
 TEST_CASE("compat: the record of a paused primary matches its data") {

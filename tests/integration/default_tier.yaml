@@ -58,6 +58,7 @@ mark:
   - test_mark.py::test_standby_made_primary_without_a_promotion[running]
   - test_mark.py::test_state_directory_of_a_former_primary_is_lost[by_hand]
   - test_mark.py::test_an_older_snapshot_does_not_become_the_primary
+  - test_last_copy.py::test_the_failover_after_a_refused_copy_has_every_row[0]
   - test_mark.py::test_a_stale_standby_is_not_adopted_unasked[trusted]
 # Two writers: a member votes although its server still runs from a directory that was replaced.
 data_directory:
@@ -133,6 +134,7 @@ archive_gate:
   - test_archive_gate.py::test_no_failover_depends_on_the_archive[error_page-crash-async]
   - test_archive_gate.py::test_no_failover_depends_on_the_archive[hang-lost_host-async]
   - test_archive_gate.py::test_an_asynchronous_failover_uses_wal_that_only_the_archive_has[healthy]
+  - test_archive_promotion.py::test_a_forced_quorum_replays_a_slow_archive_for_longer_than_primary_wait
 restore_command:
   - test_restore_command.py::test_a_change_takes_effect_wherever_it_is_made
   - test_restore_command.py::test_a_base_backup_restores_elsewhere[postgresql.conf-absent]

@@ -10,7 +10,6 @@ import time
 import pytest
 
 from conftest import PATIENT, PATIENT_LEASE, WITH_PASSWORD, Shelf, needs_product
-from hints import hint_of
 from guarded import unaided, wait_fenced
 from lab import sandbox
 from lab.lab import holds_for, wait_for, writes_continue
@@ -260,7 +259,6 @@ def test_an_older_snapshot_in_a_pause_is_put_back_or_promoted(new_lab, keep):
     primary.start_server()
     wait_for(lambda: any(each["check"] == "data" for each in lab.show(standby)["warnings"]), 30, "a warning")
     primary.sql("select pg_logical_emit_message(false, 'lab', repeat('x', 5000000)), pg_switch_wal()")
-    wait_for(lambda: standby.value("select pg_last_wal_receive_lsn() - pg_last_wal_replay_lsn() > 8192"), 30, "foreign WAL arrives")
     holds_for(3, lambda: primary.replctl("cluster", "resume", check=False).code == 2, "resume is refused beyond the former end")
     if keep:
         primary.stop_server()
@@ -270,7 +268,7 @@ def test_an_older_snapshot_in_a_pause_is_put_back_or_promoted(new_lab, keep):
     else:
         swap_data(primary)
         primary.start_server()
-        hint_of(standby, "streaming", standby.name, "standby clone")
+        wait_for(lambda: lab.streaming(standby, primary), 30, "the standby's WAL is intact")
     assert resume_and_clone(lab, primary, standby) == [not keep] * 2
 
 

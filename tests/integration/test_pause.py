@@ -248,12 +248,13 @@ def test_standbys_without_a_primary_are_left_alone(trio, hosts):
 
     def states():
         return [(host.postmaster(), host.sql("select pg_is_in_recovery(), current_setting('primary_conninfo')")) for host in standbys]
-    before = states()
+    before = [(host.postmaster(), [(True, "")]) for host in standbys]
     primary.stop_server()
     primary.stop_daemon()
+    wait_for(lambda: states() == before, 20, "they are detached, since the primary may come back with other data")
     standbys[0].stop_daemon()
     trio.start_daemon(standbys[0])
-    holds_for(UPKEEP, lambda: states() == before, "they keep running, with their upstream")
+    holds_for(UPKEEP, lambda: states() == before, "they keep running")
     trio.start_daemon(primary)
     wait_for(lambda: resume(primary).code == 0, 30, "resumed")
 

@@ -383,3 +383,22 @@ def test_a_note_that_came_late_does_not_touch_a_pause_of_the_owner(archived):
     assert note_of(primary)["step"] == "beside"
     wait_for(lambda: is_corrected(primary, shown), 30, "the corrected data are shown again")
     primary.replctl("cluster", "restore", "--inspect", "--end")
+
+
+@pytest.mark.parametrize("fault", ["discards", "fails", "no_primary"])
+def test_latest_has_the_last_commit_or_has_to_be_told(archived, fault):
+    primary, standby = archived.data_hosts()
+    restorable.archive_everything(primary)
+    if fault != "no_primary":
+        primary.sql("alter system set archive_command = %s", ["true" if fault == "discards" else "false"])
+        primary.sql("select pg_reload_conf()")
+    primary.sql("create table orders ()")
+    if fault == "no_primary":
+        archived["w"].power_off()
+        primary.power_off()
+        wait_for(lambda: archived.glance(standby)["leader"] is None, 30, "the lease is over")
+    words = ["cluster", "restore", "--inspect", "--to", "latest"]
+    refused = standby.replctl(*words, limit=240, check=False)
+    assert refused.code == 2 and "--accept-incomplete" in refused.err and note_of(standby) is None, refused
+    assert standby.replctl(*words, "--accept-incomplete", limit=240, form="json").json["ready"] and note_of(standby)["incomplete"]
+    standby.replctl("cluster", "restore", "--inspect", "--end")

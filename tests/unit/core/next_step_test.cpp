@@ -94,3 +94,22 @@ TEST_CASE("a fault never causes a repair, and only some lead to advice") {
               (fault == rewind_impossible || fault == another_branch));
     }
 }
+
+TEST_CASE("R34 a standby streams from a paused primary only after a match") {
+    standby_facts f{.server = server_state::standby, .history = wal_history::shared};
+    f.paused = f.upstream_chosen = true;
+    f.has_primary = GENERATE(false, true);
+    f.primary_is_silent = !f.has_primary;
+    f.drained = GENERATE(false, true);
+    f.paused_primary = wal_match::awaited;
+    f.link = standby_facts::link_state::chosen;
+    f.points_at_primary = true;
+    CHECK(decide_next_step(f).action == step_action::detach);
+    f.link = standby_facts::link_state::none;
+    f.points_at_primary = false;
+    CHECK(decide_next_step(f).action == step_action::wait);
+    f.paused_primary = wal_match::found;
+    CHECK(decide_next_step(f).action == step_action::follow);
+    f.has_primary = f.primary_is_silent = false;
+    CHECK(decide_next_step(f).action == step_action::wait);
+}

@@ -155,9 +155,23 @@ TEST_CASE("R26 a promotion waits for the archive only for WAL that is known to b
         CHECK(is_settled(facts, {.outcome = fetch_outcome::unneeded, .started = gate_now}));
         CHECK_FALSE(
             is_settled(facts, {.outcome = fetch_outcome::unneeded, .started = gate_now - 1s}));
-        CHECK(wait_until(facts, {.started = gate_now}, false, false) == gate_now + 2s);
-        CHECK(wait_until(facts, {.started = gate_now, .slowest = 1min}, false, true) ==
-              gate_now + 60s);
+    }
+    SECTION("recovery relies on an archive that is too slow for the probe") {
+        winner.relies_on_archive = true;
+        gate_facts facts = promoting(winner);
+        CHECK(needs_segment(facts, {1, 4}, own));
+        const auto wait = [&](duration slowest, unsigned timeouts = 0) {
+            const fetch_record fetch{.started = gate_now, .slowest = slowest, .timeouts = timeouts};
+            return wait_until(facts, fetch, false, false) - gate_now;
+        };
+        CHECK((wait(0s) == 30s && wait(0s, 1) == 2s));
+        CHECK((wait(1ms) == 60s && wait(1min) == 122s));
+        CHECK(retries(facts, {.outcome = fetch_outcome::failed, .slowest = 1s}));
+        CHECK_FALSE(retries(facts, {.outcome = fetch_outcome::failed}));
+        extend_wait(facts.state, gate_now + 50s, 60s);
+        CHECK(wait(1ms) == 110s);
+        winner.has_all_commits = true;
+        CHECK_FALSE(needs_segment(promoting(winner), {1, 4}, own));
     }
     SECTION("the last primary has reported it") {
         winner.reported = "000000010000000000000005";

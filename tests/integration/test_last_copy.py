@@ -1,0 +1,89 @@
+"""The paused primary comes back with older data on its own timeline. No standby streams over its WAL, and the pause does not end on it (R26, R34)."""
+import pytest
+
+from conftest import PATIENT
+from lab.lab import holds_for, wait_for
+
+
+def pause_with_older_copy(lab, **settings):
+    """The copy lacks the row 2, and less than a page of WAL."""
+    lab.build(data=2, settings_={**PATIENT, **settings})
+    primary, standby = lab.data_hosts()
+    primary.sql("create table kept as select 1 as n")
+    primary.replctl("cluster", "pause")
+    primary.stop_server()
+    primary.run("cp", "-a", "pgdata", "older")
+    primary.start_server()
+    wait_for(lambda: lab.streaming(standby, primary), 30, "the standby streams from the restarted primary")
+    return primary, standby
+
+
+def commit(primary, standby):
+    primary.sql("insert into kept values (2)", deadline=30)
+    wait_for(lambda: standby.value("select max(n) from kept") == 2, 30, "the row is replicated")
+
+
+def is_detached(standby):
+    return standby.value("show primary_conninfo") == ""
+
+
+def start_older_copy(primary):
+    """Its WAL passes the former end at once."""
+    primary.run("sh", "-c", "mv pgdata newer && mv older pgdata")
+    primary.start_server()
+    primary.sql("select pg_logical_emit_message(false, 'lab', repeat('x', 100000)), pg_switch_wal()")
+
+
+def refuses_to_resume(lab, primary, standby):
+    wait_for(lambda: any(each["check"] == "data" for each in lab.show(standby)["warnings"]), 30, "a warning")
+    assert primary.replctl("cluster", "resume", check=False).code == 2
+    assert is_detached(standby)
+
+
+@pytest.mark.parametrize("synchronous", [0, 1])
+def test_the_failover_after_a_refused_copy_has_every_row(new_lab, synchronous):
+    lab = new_lab()
+    primary, standby = pause_with_older_copy(lab, synchronous=synchronous)
+    commit(primary, standby)
+    primary.stop_server()
+    start_older_copy(primary)
+    refuses_to_resume(lab, primary, standby)
+    primary.replctl("node", "service", "--action", "stop")
+    primary.replctl("cluster", "resume")
+    wait_for(lambda: lab.primaries() == [standby], 60, "the standby is promoted")
+    assert standby.value("select max(n) from kept") == 2
+
+
+def test_a_standby_that_was_stopped_first_is_not_overwritten(new_lab):
+    """Only the primary's daemon knows the last record. Afterwards the newer data is put back."""
+    lab = new_lab()
+    primary, standby = pause_with_older_copy(lab)
+    commit(primary, standby)
+    standby.stop_server()
+    primary.stop_server()
+    wait_for(lambda: "primary_conninfo = ''" in standby.run("cat", "pgdata/postgresql.auto.conf").out, 30, "it is detached")
+    start_older_copy(primary)
+    standby.start_server()
+    refuses_to_resume(lab, primary, standby)
+    primary.stop_server()
+    primary.run("sh", "-c", "mv pgdata older && mv newer pgdata")
+    primary.start_server()
+    wait_for(lambda: lab.streaming(standby, primary), 30, "it streams again in the pause")
+    primary.replctl("cluster", "resume")
+    assert lab.wait_healthy(60) is primary and standby.value("select max(n) from kept") == 2
+
+
+def test_without_the_primarys_daemon_the_standby_tells_the_copies_apart(new_lab):
+    lab = new_lab()
+    primary, standby = pause_with_older_copy(lab)
+    primary.stop_daemon()
+    primary.stop_server()
+    wait_for(lambda: is_detached(standby), 30, "the standby is detached")
+    primary.start_server()
+    commit(primary, standby)
+    primary.stop_server()
+    start_older_copy(primary)
+    holds_for(6, lambda: is_detached(standby), "it does not stream from the copy")
+    lab.start_daemon(primary)
+    wait_for(lambda: not primary.postmaster() or primary.replctl("cluster", "resume", check=False).code == 2, 30, "the copy is refused")
+    assert "outdated" in primary.run("cat", "pgdata/repld.member").out and standby.value("select max(n) from kept") == 2
