@@ -47,6 +47,9 @@ constexpr int gate_poll_ms = 10;
 constexpr std::uintmax_t output_bytes_max = std::uintmax_t{64} * 1024;
 constexpr std::size_t message_bytes_max = 300;
 constexpr unsigned histories_max = 64;
+// A supervisor removes this file from the spool when promotion_mark is up to date.
+constexpr const char* question_name = "question";
+constexpr duration question_limit = 500ms;
 
 std::string last_line(const fs::path& file) {
     std::string text = platform::read_file(file, 4 * output_bytes_max).value_or("");
@@ -81,20 +84,24 @@ public:
     promotion_watch() { ::inotify_add_watch(events_.get(), ".", IN_CREATE); }
 
     void poll() const {
+        std::error_code failed;
+        const bool is_asked = fs::exists(spool_ / question_name, failed);
         alignas(inotify_event) std::array<char, 4096> buffer{};
         for (ssize_t got = 0; (got = ::read(events_.get(), buffer.data(), buffer.size())) > 0;)
             for (const char* at = buffer.data(); at < buffer.data() + got;) {
                 inotify_event event{};
                 std::memcpy(&event, at, sizeof event);
                 at += sizeof event;
-                if (event.len != 0 && std::string_view(at) == "promote") std::ofstream{mark_};
+                if (event.len != 0 && std::string_view(at) == "promote")
+                    std::ofstream{spool_ / postgres::promotion_mark};
                 at += event.len;
             }
+        if (is_asked) fs::remove(spool_ / question_name, failed);
     }
 
 private:
     platform::unique_fd events_{::inotify_init1(IN_NONBLOCK | IN_CLOEXEC)};
-    fs::path mark_ = fs::current_path() / postgres::gate_spool / postgres::promotion_mark;
+    fs::path spool_ = fs::current_path() / postgres::gate_spool;
 };
 
 class supervisor {
@@ -236,6 +243,19 @@ private:
 
 std::string request::line(const std::string& file, const std::string& path) const {
     return postgres::command_for_file(command, {{'f', file}, {'p', path}, {'r', restart_point}});
+}
+
+void ask_for_promotion() {
+    const auto runs = [](fetch_kind kind) {
+        return postgres::read_fetch_record(".", kind).outcome == fetch_outcome::running;
+    };
+    const auto any_runs = [&] { return runs(fetch_kind::segment) || runs(fetch_kind::history); };
+    if (!any_runs()) return;
+    const fs::path question = fs::path(postgres::gate_spool) / question_name;
+    std::ofstream{question};
+    const boot_time deadline = platform::boot_now() + question_limit;
+    while (fs::exists(question) && any_runs() && platform::boot_now() < deadline)
+        std::this_thread::sleep_for(2ms);
 }
 
 background_fetch::background_fetch(fetch_kind kind, request wanted)

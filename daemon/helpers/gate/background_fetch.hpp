@@ -18,6 +18,9 @@ struct request {
     [[nodiscard]] std::string line(const std::string& file, const std::string& path) const;
 };
 
+// Returns when a running supervisor has recorded any request for a promotion that it has seen.
+void ask_for_promotion();
+
 // One fetch of each kind runs at a time, however it misbehaves.
 class background_fetch {
 public:

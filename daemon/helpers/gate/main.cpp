@@ -93,6 +93,10 @@ private:
     }
 
     int segment(postgres::wal_segment wanted) {
+        if (!facts_.promoted_by_hand && facts_.now >= facts_.state.limit_until) {
+            gate::ask_for_promotion();
+            gate::refresh(facts_, state_directory_);
+        }
         const fetch_record last = fetch_.record();
         if (!postgres::may_fetch_segment(facts_, wanted) ||
             postgres::awaits_history(facts_,
