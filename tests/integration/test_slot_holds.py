@@ -8,7 +8,7 @@ from lab import processes
 from lab.consumers import OffsetConsumer, consume_until, slot_names, wait_for_copies
 from lab.host import Host
 from lab.lab import holds_for, wait_for
-from slotted import USABLE, acknowledge, all_intact, at_risk, build, promoted, standbys, switch_over
+from slotted import USABLE, acknowledge, all_intact, at_risk, build, promoted, standbys
 
 invariants = slotted.invariants
 
@@ -101,7 +101,9 @@ def test_a_consumer_cannot_replace_its_lost_slot_unnoticed(new_lab):
         assert new.replctl("cluster", "show", check=False).code == 25
         holds_for(3, lambda: -1 not in consumer.items, "the consumer gets nothing")
         assert old.value("select slot_type from pg_replication_slots where slot_name = 'cdc'") == "logical"
-        switch_over(lab, old)
+        old.replctl("standby", "switchover", limit=120)
+        lab.wait_healthy(60)
+        wait_for(lambda: "lost" not in at_risk(old)["cdc"], 20, "the slot is found again")
         acknowledge(old, "cdc")
         wait_for(lambda: -1 in consumer.items, 30, "the node that kept the slot has every change")
 
@@ -113,9 +115,10 @@ def test_the_name_of_a_lost_slot_stays_taken(new_lab):
         new, report = promoted(lab, Host.power_off)
         assert '"cdc": lost' in report
         wait_for(lambda: consumer.refusals, 20, "the consumer cannot create a new slot")
-        new = promoted(lab, lambda _: next(host for host in standbys(lab) if host is not old).replctl("standby", "switchover", limit=120))[0]
+        new = next(host for host in standbys(lab) if host is not old)
+        new.replctl("standby", "switchover", limit=120)
         assert new.value("select slot_type from pg_replication_slots where slot_name = 'cdc'") == "physical"
-        assert new.replctl("cluster", "slots", "--acknowledge", "cdc", check=False).code == 2
+        wait_for(lambda: new.replctl("cluster", "slots", "--acknowledge", "cdc", check=False).code == 2, 20, "it is refused")
     new.sql("select pg_drop_replication_slot('cdc')")
     acknowledge(new, "cdc")
     assert not at_risk(new) and "cdc" not in slot_names(new)
