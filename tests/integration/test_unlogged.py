@@ -5,6 +5,7 @@ import time
 
 import pytest
 
+import archived
 from conftest import MODES, SETTINGS, Shelf, needs_product
 from lab import settings
 from lab.lab import wait_for
@@ -161,3 +162,37 @@ def test_a_reboot_switches_over_if_nothing_has_to_be_kept(lab, why):
     new.daemon.send_signal(signal.SIGHUP)
     lab.start_daemon(old)
     assert lab.wait_healthy(90) is new
+
+
+def test_a_primary_that_cannot_start_again_is_replaced(lab):
+    old, new = pair(lab)
+    shut_down(old)
+    rules = os.path.join(old.data, "pg_hba.conf")
+    os.rename(rules, rules + ".away")
+    lab.start_daemon(old)
+    wait_for(lambda: lab.primaries([new]), 60, "the standby takes over before primary_wait")
+    os.rename(rules + ".away", rules)
+    assert lab.wait_healthy(90) is new
+
+
+def test_a_reboot_with_a_start_check_a_tablespace_and_an_archive(new_lab):
+    needs_product()
+    lab = new_lab()
+    archived.build(lab, data=2)
+    primary = lab["n1"]
+    primary.pg("psql", "-d", primary.local_dsn, "-c", "set allow_in_place_tablespaces = on", "-c", "create tablespace fast location ''")
+    primary.sql(f"create unlogged table carts tablespace fast as select generate_series(1, {ROWS}) n")
+    shut_down(primary)
+    # As PostgreSQL's unit does it.
+    unit = os.path.join(primary.dir, "unit")
+    settings.write_file(unit, f"#!/bin/sh -e\n{primary.binary('replctl')} --config {primary.config} node start-check -D {primary.data}\n"
+                              f"{lab.bin_dir}/pg_ctl -D {primary.data} -s -w -l {primary.dir}/log/start.log start\n", 0o755)
+    with open(primary.config, encoding="utf-8") as file:
+        text = file.read()
+    settings.write_file(primary.config, text.replace("postgres:\n", f"postgres:\n  service: {{start: {unit}}}\n"))
+    lab.start_daemon(primary)
+    primary.run(unit, check=False)
+    assert rows(lab) == ROWS and lab.primary() is primary
+    primary.sql("create table logged ()")
+    segment = primary.switch_wal()
+    wait_for(lambda: primary.value("select last_archived_wal from pg_stat_archiver") == segment, 60, "it archives again")
