@@ -17,6 +17,9 @@ constexpr std::uint64_t recovery_record = 80;
 void world::kill_server(host& h) {
     server_model& pg = h.pg;
     if (pg.is == condition::absent || pg.is == condition::stopped) return;
+    // The shutdown checkpoint has saved those rows, even if walsenders are still waiting.
+    if (pg.is == condition::stopping && pg.stop_checkpoint_written && pg.unlogged_rows)
+        pg.shut_down = true;
     pg.is = condition::stopped;
     server_stopped(h);
 }
