@@ -1,6 +1,7 @@
 """The record of damage (R59): a loss stays until it is acknowledged, "none" needs proof, and a quiet cluster has no record."""
 import contextlib
 import glob
+import json
 import os
 import threading
 import time
@@ -15,6 +16,7 @@ from lab import http
 from lab.lab import wait_for
 from lab.loss import SETTINGS, Loss
 from paired import roles
+from test_archive_tools import set_up_pgbackrest
 
 SYNCHRONOUS = {**SETTINGS, "synchronous": "1", "degrade_delay": "1min"}
 
@@ -205,11 +207,13 @@ def test_a_restore_is_no_damage(new_lab):
     assert not any("repld_given_up" in http.ask(host, "/metrics").text for host in lab.data_hosts())
 
 
-@pytest.mark.parametrize("synchronous", ["1", "0"])
-def test_a_quiet_cluster_has_no_damage(new_lab, synchronous):
+@pytest.mark.parametrize("synchronous, tool", [("1", "pgbackrest"), ("0", "cp")])
+def test_a_quiet_cluster_has_no_damage(new_lab, synchronous, tool):
     """Ten changes of primary, with an archive."""
     lab = new_lab()
     archived.build(lab, data=2, synchronous=synchronous)
+    if tool == "pgbackrest":
+        set_up_pgbackrest(lab)
     for number, how in enumerate(["power", "switchover", "crash", "cut", "switchover"] * 2):
         old, new = roles(lab)
         old.sql("insert into kept values (%s)", [number], deadline=30)
@@ -228,3 +232,5 @@ def test_a_quiet_cluster_has_no_damage(new_lab, synchronous):
         wait_for(lambda new=new: verdict(new) == "none", 20, f"no loss is proved after change {number} ({how})")
         wait_green(lab)
         assert not loss_metrics(lab)
+    with open(os.path.join(lab["w"].dir, "state", "damage.json"), encoding="utf-8") as file:
+        assert {each["kind"] for each in json.load(file)["entries"]} == {"failover", "tail"}
