@@ -5,10 +5,10 @@ from contextlib import ExitStack
 import slotted
 from conftest import needs_postgres
 from lab import processes
-from lab.consumers import OffsetConsumer, consume_until, slot_names, wait_for_copies
+from lab.consumers import Load, OffsetConsumer, consume_until, copies, slot_names, wait_for_copies
 from lab.host import Host
 from lab.lab import holds_for, wait_for
-from slotted import USABLE, acknowledge, all_intact, at_risk, build, promoted, standbys
+from slotted import USABLE, acknowledge, all_intact, at_risk, build, changes, promoted, standbys
 
 invariants = slotted.invariants
 
@@ -142,3 +142,24 @@ def test_a_crash_in_synchronous_mode_leaves_no_consumer_ahead(new_lab):
         assert new.value("select count(*) from items where id = -1") == 1 and all_intact(report) and not at_risk(new), report
         new.sql("insert into items values (-2)", deadline=30)
         wait_for(lambda: -2 in consumer.items, 30, "the consumer resumes by itself")
+
+
+@needs_postgres(17)
+def test_a_failover_slot_is_held_and_stays_one(new_lab):
+    lab = build(new_lab(), synchronous="0")
+    primary = lab.primary()
+    primary.sql("select pg_create_logical_replication_slot('cdc', 'test_decoding', failover => true)")
+    with OffsetConsumer(lab.data_hosts(), "cdc"), Load(lab.data_hosts()):
+        wait_for_copies(primary, "ready")
+
+    def lose_unsent_wal(old):
+        for (pid,) in old.sql("select pid from pg_stat_replication where application_name ~ '^n[0-9]'"):
+            processes.send(pid, signal.SIGSTOP)
+        old.sql("select pg_logical_emit_message(true, 'lab', repeat('x', 100000))")
+        copies(old)  # tells the standbys how far its WAL goes
+        old.power_off()
+    new = promoted(lab, lose_unsent_wal)[0]
+    assert at_risk(new)["cdc"]["held"] and new.value("select active from pg_replication_slots where slot_name = 'cdc'")
+    new.sql("insert into items values (-1)")
+    acknowledge(new, "cdc")
+    assert new.value("select failover from pg_replication_slots where slot_name = 'cdc'") and -1 in changes(new, "cdc")
