@@ -163,3 +163,33 @@ def test_a_failover_slot_is_held_and_stays_one(new_lab):
     new.sql("insert into items values (-1)")
     acknowledge(new, "cdc")
     assert new.value("select failover from pg_replication_slots where slot_name = 'cdc'") and -1 in changes(new, "cdc")
+
+
+@needs_postgres(17)
+def test_a_seed_takes_the_place_of_the_placeholder(new_lab):
+    """PostgreSQL has not synchronized the slot yet, so its name is reserved until the promotion can copy the seed."""
+    lab = build(new_lab())
+    primary, others = lab.primary(), standbys(lab)
+    create = "select pg_create_logical_replication_slot(%s, 'test_decoding', failover => true)"
+    primary.sql(create, ("first",))
+    workers = [wait_for(lambda: host.value("select max(pid) from pg_stat_activity where backend_type = 'slotsync worker'"), 60, "a worker")
+               for host in others]
+    for pid in workers:
+        processes.send(pid, signal.SIGSTOP)
+    primary.sql(create, ("cdc",))
+
+    def is_seeded():
+        primary.sql("select pg_log_standby_snapshot()")
+        changes(primary, "cdc")
+        seeds = "select count(confirmed_flush_lsn) from pg_replication_slots where slot_name ~ '^repld_seed'"
+        return all(host.value(seeds) for host in others) and all(copies(primary)["cdc", host.name] == "syncing" for host in others)
+    wait_for(is_seeded, 60, "the consumer has passed the seeds")
+    primary.sql("insert into items values (-1)")
+
+    def crash(old):
+        old.kill_postmaster()
+        for pid in workers:
+            processes.send(pid, signal.SIGCONT)
+    new, report = promoted(lab, crash)
+    assert "cdc" not in at_risk(new) and -1 in changes(new, "cdc"), report
+    assert new.value("select failover from pg_replication_slots where slot_name = 'cdc'")
