@@ -111,7 +111,8 @@ task<void> slot_keeper::run_failover() {
         return failover_job_.may_run() && cluster_.is_member() && cluster_.leads() &&
                !host_.leaving() && !cluster_.state()->switchover &&
                server_->last().core.state == server_state::primary &&
-               !server_->last().in_recovery && !server_->last().by_files;
+               !server_->last().in_recovery && !server_->last().by_files &&
+               !server_->last().core.outdated;  // the standbys would drop the slots that it lacks
     };
     co_await follow_role();
     if (is_serving()) co_await promotion_.finish_promotion();
