@@ -3,8 +3,8 @@ import time
 
 from lab.lab import Lab, wait_for
 
-# Rows in a transaction, and transactions.
-BACKLOGS = ((1, 5000), (1000, 100))
+# By synchronous_commit: rows in a transaction, and transactions.
+BACKLOGS = {"on": ((1, 1500), (1000, 50)), "off": ((1, 20000), (1000, 50))}
 
 
 def _rate(primary, publisher, rows, transactions):
@@ -37,6 +37,6 @@ def cost(report, arguments):
         for value, declined in (("on", ""), ("off", "feed")):
             primary.sql(f"alter database postgres set repld.asynchronous_subscriptions = '{declined}'")
             wait_for(lambda value=value: primary.value("select subsynccommit from pg_subscription") == value, 30, f"it is {value}")
-            for rows, transactions in BACKLOGS:
+            for rows, transactions in BACKLOGS[value]:
                 rates = [_rate(primary, publisher, rows, transactions) for _ in range(arguments.runs)]
                 report.distribution(f"subscription_{value}_{rows}", f"synchronous_commit {value}, {rows} rows at a time", rates, "rows/s")
