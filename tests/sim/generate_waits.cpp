@@ -182,6 +182,19 @@ void aim_at_unlogged_reboot(schedule& s, dice& d) {
     finish_shutdowns(s, d);
 }
 
+// It returns after primary_wait, while its successor is down.
+void aim_at_unlogged_replaced(schedule& s, dice& d) {
+    use_default_mode(s);
+    s.settings.synchronous = 0;
+    s.settings.primary_wait = 1s;
+    put(s, 500ms, k::unlogged_rows);
+    fault& stop = put(s, 2s, k::shut_down, 1);
+    stop.lasts = 300ms;
+    stop.amount = d.between(5000, 7000);
+    put(s, 6s, k::reboot, 2).amount = 9000;
+    put(s, 16s, k::stop_drained, 1);
+}
+
 void add_unlogged_rows(schedule& s, dice& d) {
     put(s, 500ms, k::unlogged_rows);
     finish_shutdowns(s, d);
@@ -237,6 +250,8 @@ std::vector<mix> wait_mixes() {
         aimed("hung_standby", "a standby hangs under a healthy primary", pair, aim_at_hung_standby),
         aimed("unlogged_reboot", "a primary with unlogged rows is rebooted in order", small,
               aim_at_unlogged_reboot),
+        aimed("unlogged_replaced", "such a primary returns after it has been replaced", pair,
+              aim_at_unlogged_replaced),
         {"unlogged",
          "primaries with unlogged rows are shut down, cut off and replaced",
          {topology::two_and_witness, topology::three, topology::four_and_witness},

@@ -37,14 +37,9 @@ std::vector<mutant> wait_mutants() {
             rule::unlogged_kept, "unlogged_reboot", checker::p2_lost_write),
         row("unlogged_not_awaited", "R58: the others wait for a primary with unlogged rows",
             rule::unlogged_awaited, "unlogged_reboot", checker::p2_lost_write),
-        mutant{"replaced_primary_resumes",
-               "R58: a primary resumes only if no other node has led since",
-               {rule::resumes_own_history},
-               {},
-               {"unlogged"},
-               {checker::p2_lost_write, checker::p1_writers, checker::p5_not_healed,
-                checker::not_rejoined},
-               2000},
+        row("replaced_primary_resumes",
+            "R58: a primary resumes only if no other node has led since", rule::resumes_own_history,
+            "unlogged_replaced", checker::p1_writers),
     };
 }
 
