@@ -110,7 +110,7 @@ def finish_copies(lab):
     """Before PostgreSQL 16, a standby loads the copy of a logical slot at a restart."""
     n1, w = lab["n1"], lab["w"]
     if "restart_required" in consumers.consume_until(n1, "cdc", "ready", "restart_required"):
-        run(w, hint_of(w, "slots", "n1", "cluster restart"), "cluster restart")
+        run(w, hint_of(w, "slots", "n1", "replctl cluster restart"), "cluster restart")
     consumers.wait_for_copies(n1, "ready")
     wait_gone(w, "slots", "n1")
 

@@ -140,12 +140,13 @@ const std::vector<row> rows = {
      [](doctor_fixture& f) { f.reports[2]["server"]["limits"]["max_connections"] = 99; }},
     {2, "standbys", verdict::problem,
      [](doctor_fixture& f) {
-         f.reports[1]["server"]["server_version"] = 180006;  // origins have their own limit
+         // From 18 on, origins have their own limit.
+         for (const node_id id : {1U, 2U}) f.reports[id]["server"]["server_version"] = 180006;
          f.reports[2]["server"]["limits"]["max_replication_slots"] = 0;
      }},
     {2, "standbys", verdict::warning,
      [](doctor_fixture& f) {
-         f.reports[1]["server"]["server_version"] = 180006;
+         for (const node_id id : {1U, 2U}) f.reports[id]["server"]["server_version"] = 180006;
          f.reports[2]["server"]["limits"]["max_replication_slots"] = 1;
      }},
     {2, "limits", verdict::warning,
