@@ -1,4 +1,5 @@
 """WAL that an archiver has reported is in the archive: repld checks that, and archives what a member still has."""
+import json
 import os
 import pathlib
 
@@ -6,7 +7,7 @@ import pytest
 
 from archived import Archive, recorded_damage, switch_over
 from conftest import needs_postgres
-from hosts import events
+from hosts import copy_whole, events
 from lab.lab import holds_for, wait_for
 from test_archive_gaps import (await_verdict, back_up_and_expire, backlog, build, damage_standbys_copies, hook, lose_primary,
                                restores_everything, verdict, warnings)
@@ -56,10 +57,27 @@ def test_wal_that_went_to_a_placeholder_is_archived_afterwards(new_lab, way_out,
     assert all(each.get("repaired") for each in recorded_damage(primary))
 
 
+def test_segments_from_the_moment_of_the_correction_need_no_restore_command(new_lab):
+    """The daemon does not see which command has taken which. The new one refuses duplicates."""
+    lab = build(new_lab(), restore_command="''")
+    primary, path = promote_a_standby_that_stores_nothing(lab), Archive(lab).path
+    primary.replctl("cluster", "pause")
+    primary.stop_daemon()
+    add_unchecked_rows(lab, 1)
+    configure(primary, "archive_command", f"test ! -f {path}/%f && {copy_whole(path)}")
+    add_unchecked_rows(lab, 1)
+    lab.start_daemon(primary)
+    wait_for(lambda: primary.replctl("cluster", "resume", check=False).code == 0, 30, "the pause has ended")
+    wait_for(lambda: exit_code(primary) == 0 and not verdict(primary)["file"], 90, "the gap is closed")
+    assert restores_everything(primary)
+
+
 def test_wal_that_no_member_has_stays_a_gap_after_the_correction(new_lab):
     lab = build(new_lab(), restore_command="''")
     primary = promote_a_standby_that_stores_nothing(lab)
     lost = add_unchecked_rows(lab, 2)[0]
+    record = pathlib.Path(primary.dir, "state", "archive.json")
+    wait_for(lambda: json.loads(record.read_bytes())["ledger"]["dropped"][-1]["end"] > int(lost[-8:], 16), 30, "it is listed")
     lab.wait_replicated(primary)
     for host in lab.data_hosts():
         host.sql("checkpoint", deadline=30)

@@ -149,7 +149,7 @@ void doubt_unfetched(api::archive_ledger& ledger, postgres::segment_number end) 
 }
 
 // A segment that passed while the command was being changed may be in the archive, and a command
-// that refuses duplicates would block on it. So it is only verified.
+// that refuses duplicates would block on it. So it is not known to be dropped.
 void note_dropped(api::archive_ledger& ledger, api::segment_range before, bool discards,
                   bool was_stuck) {
     const bool discarded = std::exchange(ledger.discards, discards);

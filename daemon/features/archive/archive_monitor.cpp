@@ -303,6 +303,7 @@ void archive_monitor::note_waiting(const std::vector<std::string>& files,
     if (!leads) return;
     api::archive_ledger& ledger = record.ledger;
     const api::segment_range before = std::exchange(ledger.waiting, own);
+    if (before.begin == 0) keeper_.proof().begin();  // the first report of this archive
     const archiver_facts& facts = keeper_.archiver().facts();
     const bool stores = facts.command.empty() ? facts.works && !ledger.discards
                                               : !postgres::is_placeholder(facts.command);

@@ -117,7 +117,6 @@ task<bool> archive_proof::fetch(std::string name) {
 task<void> archive_proof::run() {
     const std::string restore_command = co_await archiver_.restore_command();
     note_commands(restore_command);
-    if (next_ == 0 && is_current()) next_ = ledger().waiting.begin;
     if (restore_command_.empty() || ledger().discards) {
         // What was reported before that stays in doubt, and is verified once it can be.
         if (is_current()) doubt_unfetched(ledger(), reported());
@@ -177,13 +176,13 @@ task<void> archive_proof::retry() {
     std::set<postgres::segment_number> later{was.later, newest};
     std::erase_if(later, [&](auto number) { return number == 0 || name_of(number) == was.name; });
     for (const postgres::segment_number number : later) {
-        if (works) break;
+        if (works || timed_out_ || !is_current()) break;
         works = co_await fetch(name_of(number));
         if (!works || !is_segment || !is_current()) continue;
         doubt_unfetched(ledger(), number);
         next_ = number + 1;
     }
-    if (!works && !is_segment && later.empty() && !last_reported().empty() &&
+    if (!works && !timed_out_ && !is_segment && later.empty() && !last_reported().empty() &&
         last_reported() != was.name)
         works = co_await fetch(last_reported());
     if (!unfetched_ || unfetched_->name != was.name) co_return;  // another timeline has begun

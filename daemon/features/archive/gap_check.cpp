@@ -52,6 +52,15 @@ result<bool> has_unarchived_history(const fs::path& data, timeline_id last) {
                                [](const auto& file) { return file.state != archive_state::done; });
 }
 
+// Without a restore_command, only an attempt shows whether the segments that passed during a change
+// of archive_command are in the archive.
+api::segment_set segments_to_refill(const api::archive_ledger& ledger, bool can_fetch) {
+    api::segment_set found = ledger.dropped;
+    for (const api::segment_range& range : ledger.unverified)
+        if (!can_fetch && range.timeline == ledger.waiting.timeline) add_segments(found, range);
+    return found;
+}
+
 // The first number of that timeline from `from` on, or the highest possible one.
 postgres::segment_number next_in(const api::segment_set& set, postgres::wal_segment from) {
     for (const api::segment_range& range : set)
@@ -639,7 +648,8 @@ task<gap_check::outcome> gap_check::fill(postgres::wal_segment segment) {
 
 // These are known to be missing, so it takes no restore_command. False: not finished.
 task<bool> gap_check::refill_dropped() {
-    if (ledger().dropped.empty() || platform::boot_now() < refill_due_) co_return true;
+    const api::segment_set wanted = segments_to_refill(ledger(), !command_.empty());
+    if (wanted.empty() || platform::boot_now() < refill_due_) co_return true;
     co_await requeue_dropped_history();
     const auto available = co_await copies_.list();
     if (!available) co_return false;
@@ -650,8 +660,12 @@ task<bool> gap_check::refill_dropped() {
     for (const postgres::segment_number number : *available) {
         const postgres::wal_segment segment = path_.segment(number);
         const std::string name = path_.name(number);
-        if (!has_segment(ledger().dropped, segment)) continue;
+        if (!has_segment(wanted, segment)) continue;
         const bool waits = co_await is_queued(name);
+        const bool is_duplicate = waits && queued_.contains(name) &&
+                                  !has_segment(ledger().dropped, segment) &&
+                                  keeper_.archiver().facts().failed_on == name;
+        if (is_duplicate) co_await keeper_.archiver().mark(name, archive_state::done);
         if (waits) co_return false;
         if (!queued_.contains(name)) {
             const auto there = co_await archive_has(server_, command_, name, gap_step_limit);
@@ -680,8 +694,9 @@ task<bool> gap_check::refill_dropped() {
 // no status file.
 task<void> gap_check::requeue_dropped_history() {
     const std::vector<api::segment_range>& legs = path_.legs();
+    const api::segment_set wanted = segments_to_refill(ledger(), !command_.empty());
     for (std::size_t i = 1; i < legs.size(); ++i) {
-        if (!has_segment(ledger().dropped, path_.segment(legs[i].begin))) continue;
+        if (!has_segment(wanted, path_.segment(legs[i].begin))) continue;
         for (timeline_id each = legs[i - 1].timeline + 1; each <= legs[i].timeline; ++each) {
             const std::string name = postgres::history_name(each);
             if (!queued_.insert(name).second) continue;
