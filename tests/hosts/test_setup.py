@@ -65,6 +65,7 @@ def test_restarts_only_when_told_and_repeats_nothing(n1):
     n1.run(f"rm {CONFIG}/conf.d/typo.conf")
     assert [change["target"] for change in run_setup(n1, "--restart")["changes"]] == [f"systemctl restart {UNIT}"]
     assert psql(n1, "show listen_addresses") == "*" and not run_setup(n1, "--restart")["changed"] and files(n1) == after
+    assert psql(n1, "show max_replication_slots") == "40", "room to hold logical slots"
 
     n1.run(f"sudo -l /usr/bin/systemctl start postgresql@{int(PG) + 2}-main", "postgres")
     assert n1.run(f"sudo -nl /usr/bin/systemctl stop {UNIT} dbus", "postgres", check=False).returncode != 0
