@@ -5,11 +5,12 @@ from conftest import PATIENT
 from lab.lab import holds_for, wait_for
 
 
-def pause_with_older_copy(lab, **settings):
+def pause_with_older_copy(lab, *statements, **settings):
     """The copy lacks the row 2, and less than a page of WAL."""
     lab.build(data=2, settings_={**PATIENT, **settings})
     primary, standby = lab.data_hosts()
-    primary.sql("create table kept as select 1 as n")
+    for statement in ("create table kept as select 1 as n", *statements):
+        primary.sql(statement)
     primary.replctl("cluster", "pause")
     primary.stop_server()
     primary.run("cp", "-a", "pgdata", "older")
@@ -87,3 +88,15 @@ def test_without_the_primarys_daemon_the_standby_tells_the_copies_apart(new_lab)
     lab.start_daemon(primary)
     wait_for(lambda: not primary.postmaster() or primary.replctl("cluster", "resume", check=False).code == 2, 30, "the copy is refused")
     assert "outdated" in primary.run("cat", "pgdata/repld.member").out and standby.value("select max(n) from kept") == 2
+
+
+def test_an_older_copy_is_not_started_for_its_unlogged_rows(new_lab):
+    """R58 restarts a primary that was shut down cleanly, and so was the copy."""
+    lab = new_lab()
+    primary, standby = pause_with_older_copy(lab, "create unlogged table cache as select 1 as n")
+    commit(primary, standby)
+    primary.stop_server()
+    primary.run("sh", "-c", "mv pgdata newer && mv older pgdata")
+    primary.replctl("cluster", "resume")
+    wait_for(lambda: lab.primaries() == [standby], 60, "the standby is promoted")
+    assert standby.value("select max(n) from kept") == 2
