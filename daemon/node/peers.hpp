@@ -42,11 +42,7 @@ public:
     // Sends it to every member at once.
     virtual void publish_status() = 0;
 
-    [[nodiscard]] bool is_linked(node_id to) const {
-        for (const net::link_status& link : links())
-            if (link.up && link.peer == to) return true;
-        return false;
-    }
+    [[nodiscard]] virtual bool is_linked(node_id to) const = 0;
 };
 
 }  // namespace repld

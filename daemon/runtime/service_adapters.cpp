@@ -127,6 +127,7 @@ public:
         if (!others.empty()) node_.mesh.send(others, std::move(message));
     }
     std::vector<net::link_status> links() const override { return node_.mesh.links(); }
+    bool is_linked(node_id to) const override { return node_.mesh.is_linked(to); }
     std::optional<duration> silence(node_id of) const override { return node_.mesh.silence(of); }
     net::hello own_hello() const override { return node_.own_hello(); }
     const node_status* status(node_id of) const override { return node_.board.find(of); }

@@ -534,6 +534,10 @@ std::vector<link_status> peer_mesh::links() const {
     return core_->links();
 }
 
+bool peer_mesh::is_linked(node_id peer) const {
+    return core_->live_link(peer) != nullptr;
+}
+
 std::optional<duration> peer_mesh::silence(node_id peer) const {
     return core_->silence(peer);
 }

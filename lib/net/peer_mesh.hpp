@@ -149,6 +149,7 @@ public:
 
     // Every configured or linked peer, by id.
     [[nodiscard]] std::vector<link_status> links() const;
+    [[nodiscard]] bool is_linked(node_id peer) const;
     // Since anything came from this peer, pings included, also over a link that has ended. Nothing:
     // never, or it is no peer any more.
     [[nodiscard]] std::optional<duration> silence(node_id peer) const;

@@ -69,6 +69,9 @@ public:
             if (node != cluster_.id()) all.push_back({node, true});
         return all;
     }
+    bool is_linked(node_id to) const override {
+        return to != cluster_.id() && replies_.contains(to);
+    }
     std::optional<duration> silence(node_id) const override { return std::nullopt; }
     net::hello own_hello() const override { return {}; }
     const node_status* status(node_id of) const override {
