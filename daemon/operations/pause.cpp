@@ -116,7 +116,8 @@ task<resume_reply> resume_normally(const pause_context& node, const api::resume_
     resume_reply reply(api::resume_response{was_paused && dry_run, text, dry_run, was_paused});
     reply.notices = std::move(others.warnings);
     if (was_paused && node.server != nullptr &&
-        node.server->last().core.state == server_state::stopped)
+        node.server->last().core.state == server_state::stopped &&
+        (!node.server->last().core.keeps_unlogged || node.server->last().core.outdated))
         reply.notices.push_back(
             fmt::format("PostgreSQL is stopped on the primary {}, so another node {} promoted; to "
                         "avoid that, run \"replctl node service --action start\" before resuming",

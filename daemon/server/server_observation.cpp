@@ -136,6 +136,14 @@ task<postgres::observation> server_host::look() {
             seen.core.keeps_unlogged = co_await unlogged_.has_rows();
         else
             unlogged_.see_running(seen.postmaster);
+        // R58: the leader would start it as it is, but in a pause its data may have been exchanged.
+        if (seen.core.keeps_unlogged && context_.cluster.leads()) {
+            const auto end = co_await shutdown_position();
+            const std::optional<last_written>& written = context_.cluster.durable().written;
+            if (end &&
+                (end->timeline != context_.last_timeline() || (written && written->end > *end)))
+                seen.core.keeps_unlogged = false;
+        }
         for (const auto& wait : seen.cancelled_waits) context_.events.record(cancelled(wait));
         seen.core.upstream = context_.whose_server(seen.primary_conninfo);
         co_await gaps_.describe(seen);

@@ -228,7 +228,7 @@ void primary::judge_death() {
         !rounds_.proposal()->paused)
         return;
     // R58: it was shut down cleanly without notice, as by pg_ctl.
-    const bool keeps_tables = server_.keeps_unlogged &&
+    const bool keeps_tables = server_.keeps_unlogged && !postgres_.foreign() &&
                               !server_.shutting_down.contains(config_.id) &&
                               in_force(rule::unlogged_kept);
     if ((server_.keeps_role || keeps_tables) && reign_.is(reign::phase::leading) &&
