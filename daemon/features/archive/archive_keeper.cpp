@@ -112,10 +112,14 @@ task<void> archive_keeper::serve() {
     followed_ = followed();
     if (busy_) co_return;
     const turn mine(*this);
-    if (local_.last().core.state != server_state::primary)
-        has_released_ = false;
-    else if (!has_released_ && (led_ || cluster_.state() == nullptr || cluster_.state()->paused))
-        has_released_ = co_await leftovers_.release();
+    const timeline_id timeline = local_.last().timeline;
+    if (local_.last().core.state != server_state::primary) {
+        released_ = 0;
+    } else if (released_ != timeline &&
+               (led_ || cluster_.state() == nullptr || cluster_.state()->paused)) {
+        const bool done = co_await leftovers_.release();
+        if (done) released_ = timeline;
+    }
     if (led_)
         pause_ = co_await serve_primary();
     else

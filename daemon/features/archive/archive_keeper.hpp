@@ -91,9 +91,9 @@ private:
     foreign_timeline foreign_{};
     duration patience_ = shortest_wait;
     std::string offered_{};
-    timeline_id followed_ = 0;   // followed() before the present pause
-    bool has_released_ = false;  // since the server became a primary
-    bool led_ = false;           // before the present pause
+    timeline_id followed_ = 0;  // followed() before the present pause
+    timeline_id released_ = 0;  // the primary's timeline when it released the withheld WAL
+    bool led_ = false;          // before the present pause
     bool busy_ = false;
     duration pause_ = archive_pause::soon;
 };
