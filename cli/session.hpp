@@ -17,6 +17,7 @@ namespace repld::cli {
 struct session {
     std::string config_file;  // resolved, see config_file_name()
     console out;
+    std::string node{};  // --node: the member that ask() addresses; empty: this one
 };
 
 // A parsed command, ready to run.

@@ -51,6 +51,7 @@ void add_cluster_secrets(CLI::App* group, command& chosen);
 void add_cluster_dsn(CLI::App* group, command& chosen);
 // `diff` and `parameter`.
 void add_cluster_parameters(CLI::App* group, command& chosen);
+void add_cluster_hba(CLI::App* group, command& chosen);
 void add_cluster_force(CLI::App* group, command& chosen);
 void add_cluster_restart(CLI::App* group, command& chosen);
 void add_cluster_restore(CLI::App* group, command& chosen);

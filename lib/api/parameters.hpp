@@ -190,6 +190,39 @@ struct parameter_request {
     }
 };
 
+struct parameter_setting {
+    std::string name;
+    std::optional<std::string> value{};  // nothing: reset or read
+
+    void fields(auto& field) {
+        API_FIELDS(name);
+        API_FIELDS_IF_SET(value);
+    }
+};
+
+struct parameters_response {
+    std::vector<parameter_response> parameters{};
+    bool dry_run = false;
+
+    void fields(auto& field) { API_FIELDS(parameters, dry_run); }
+};
+
+// `cluster parameter` with several parameters.
+struct parameters_request {
+    static constexpr command_spec command{.name = "cluster parameters"};
+    using response = parameters_response;
+
+    std::vector<parameter_setting> settings{};
+    bool reset = false;
+    bool skip_unavailable = false;
+    bool dry_run = false;
+
+    void fields(auto& field) {
+        API_FIELDS(settings);
+        API_FIELDS_IF_SET(reset, skip_unavailable, dry_run);
+    }
+};
+
 struct parameter_step_response {
     parameter_state state{};
     std::optional<std::string> entry{};  // check: the present one in postgresql.auto.conf
@@ -215,10 +248,14 @@ struct parameter_step_request {
     std::string name{};
     std::optional<std::string> value{};  // nothing: reset
     std::string by{};
+    // All parameters of the command, if it has several. The trial start and the reload are done
+    // once, with the last one.
+    std::vector<parameter_setting> together{};
 
+    [[nodiscard]] bool is_last() const { return together.empty() || together.back().name == name; }
     void fields(auto& field) {
         API_FIELDS(name, by);
-        API_FIELDS_IF_SET(value);
+        API_FIELDS_IF_SET(value, together);
         field("step", what);
     }
 };

@@ -37,8 +37,12 @@ struct config_files_request : no_fields {
 
 struct logins_response {
     probe_results probes{};
+    std::string address{};  // of the client, as that server sees it; empty: unknown
 
-    void fields(auto& field) { API_FIELDS(probes); }
+    void fields(auto& field) {
+        API_FIELDS(probes);
+        API_FIELDS_IF_SET(address);
+    }
 };
 
 // The receiver logs in to the server of that node, for SQL and for replication.
