@@ -16,7 +16,7 @@ struct command_row {
     std::string_view hint;
 };
 
-// docs/repmgr-commands.md has the whole comparison. Commands that exist here are not in this list.
+// docs/design/repmgr.md has the whole comparison. Commands that exist here are not in this list.
 constexpr std::array commands{
     command_row{"service status", "cluster show", ""},
     command_row{"service pause", "cluster pause", ""},

@@ -117,7 +117,7 @@ groups:
         labels: {severity: warning, reason: paused}
         annotations:
           summary: "Cluster {{ $labels.cluster }} has been paused for hours; automatic failover is disabled. Run \"replctl cluster resume\"."
-          docs: docs/operations.md#pause-for-maintenance
+          docs: docs/maintenance.md#pause-for-maintenance
 
       - alert: RepldNoFailover
         expr: |

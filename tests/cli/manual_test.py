@@ -132,7 +132,7 @@ class Manual(unittest.TestCase):
         """Each `replctl ...` in a line to paste or in the text names a command, and options that it has."""
         commands = all_commands()
         checked = 0
-        pages = [REPOSITORY / "README.md", *sorted((REPOSITORY / "docs").glob("*.md")),
+        pages = [REPOSITORY / "README.md", *sorted((REPOSITORY / "docs").rglob("*.md")),
                  *sorted(REPOSITORY.glob("systemd/*.md")), *sorted(REPOSITORY.glob("docker/*.md"))]
         for path in pages:
             text = path.read_text(encoding="utf-8")
@@ -212,12 +212,12 @@ class Manual(unittest.TestCase):
             self.assertNotIn(str(PAGES.parent.parent), path.read_text(encoding="utf-8"), path.name)
 
     def test_commands_that_the_comparison_promises_are_there(self):
-        """docs/repmgr-commands.md: everything in the second column exists, but for "not yet"."""
-        text = (REPOSITORY / "docs/repmgr-commands.md").read_text(encoding="utf-8")
-        table = text.partition("## Commands\n")[2].partition("\n## ")[0]
+        """Everything in the second column of the comparisons with repmgr exists."""
+        pages = [(REPOSITORY / "docs" / name).read_text(encoding="utf-8") for name in ("repmgr.md", "design/repmgr.md")]
+        rows = [row for text in pages for row in text.partition("## Commands\n")[2].partition("\n## ")[0].splitlines()[2:]]
         checked = 0
         commands = all_commands()
-        for line in table.splitlines()[2:]:
+        for line in rows:
             cells = line.split("|")
             if len(cells) < 3 or cells[2].strip().startswith("not "):
                 continue

@@ -1,4 +1,4 @@
-"""The traces of repld in a server: docs/footprint.md lists them, and is read here. A server before `cluster create`, after
+"""The traces of repld in a server: docs/design/audit.md lists them, and is read here. A server before `cluster create`, after
 `node leave`, and after the lines for a server that has left, typed as they stand there."""
 import fnmatch
 import os
@@ -11,7 +11,7 @@ from conftest import SETTINGS, needs_product
 from lab.lab import REPOSITORY, wait_for
 from lab.manual import example
 
-PAGE = os.path.join(REPOSITORY, "docs", "footprint.md")
+PAGE = os.path.join(REPOSITORY, "docs", "design", "audit.md")
 # Files that PostgreSQL writes by itself while it runs.
 OF_POSTGRES = {"postmaster.pid", "postmaster.opts", "current_logfiles", "pg_internal.init", "postgresql.auto.conf",
                "backup_label.old", "tablespace_map.old", "backup_manifest"}
@@ -112,7 +112,7 @@ def test_only_what_the_page_names_stays_and_nothing_after_its_steps(lab):
     n1.replctl("node", "leave", limit=90)
     left = differences(before, picture(n1))
     unnamed = [name for name in left if not any(fnmatch.fnmatch(name, pattern) for pattern in named())]
-    assert not unnamed, f"docs/footprint.md does not name {unnamed}"
+    assert not unnamed, f"docs/design/audit.md does not name {unnamed}"
     for name in ("repld.member", "repld.standby.signal.spare", "repld_2", "primary_conninfo", "primary_slot_name"):
         assert name not in left, "goes with node leave"
 

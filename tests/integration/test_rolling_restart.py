@@ -1,4 +1,4 @@
-"""`cluster restart`: the order of the nodes, and what clients notice of it (docs/restart.md)."""
+"""`cluster restart`: the order of the nodes, and what clients notice of it (docs/maintenance.md)."""
 import concurrent.futures
 import contextlib
 import os

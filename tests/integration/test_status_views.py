@@ -19,7 +19,8 @@ from lab.manual import DOCS, example, examples
 from lab.network import Skipped
 from lab.sql import ask
 
-HEALTH, ATTENTION, FAILOVERS = examples("schema.md#three-queries")
+HEALTH = example("monitoring.md#from-sql")
+ATTENTION, FAILOVERS = examples("schema.md#queries")
 LAGS = "select active, replication_lag, replication_time_lag, apply_lag from repld.replication_status"
 
 
@@ -198,8 +199,8 @@ def test_repld_can_be_kept_out_of_the_logs(new_lab):
         pytest.skip("pgaudit is not installed")
     logged = {"log_statement": "all", "log_min_duration_statement": "0", "shared_preload_libraries": "pgaudit", "pgaudit.log": "'all'"}
     lab.build(data=2, settings_=SETTINGS, options={"postgres": logged})
-    options = re.search(r"options='.*'", (DOCS / "schema.md").read_text(encoding="utf-8"))[0]
-    lab["n1"].sql(example("schema.md#keep-repld-out-of-the-statement-log"))
+    options = re.search(r"options='.*'", (DOCS / "footprint.md").read_text(encoding="utf-8"))[0]
+    lab["n1"].sql(example("footprint.md#keep-repld-out-of-the-statement-log"))
     lab["n1"].replctl("cluster", "pause")
     for host in lab.data_hosts():
         assert "AUDIT" in host.server_log_text()

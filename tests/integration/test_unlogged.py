@@ -152,7 +152,7 @@ def test_a_reboot_switches_over_if_nothing_has_to_be_kept(lab, why):
     if why == "no_rows":
         old.sql("delete from carts")
     else:
-        section = example("restart.md#unlogged-tables").strip() + "\n"
+        section = example("maintenance.md#unlogged-tables").strip() + "\n"
         settings.write_file(accepting.config, settings.repld_text(accepting).replace("postgres:\n", section))
         accepting.daemon.send_signal(signal.SIGHUP)
         wait_for(lambda: not states_outage(lab["w"]), 40, "whatif no longer states it")

@@ -219,7 +219,7 @@ tests:
           - exp_labels: {severity: warning, reason: paused, cluster: a}
             exp_annotations:
               summary: "Cluster a has been paused for hours; automatic failover is disabled. Run \"replctl cluster resume\"."
-              docs: docs/operations.md#pause-for-maintenance
+              docs: docs/maintenance.md#pause-for-maintenance
 
   - name: everything that keeps WAL, commits and data is wrong in a, and nothing in b
     interval: 1m
