@@ -55,6 +55,9 @@ struct server_certificate {
     void fields(auto& field) { API_FIELDS(issuer, authorities, names, host, covers_host, in_date); }
 };
 
+// Values of repld.yaml, by their dotted keys.
+using host_settings = std::map<std::string, std::string>;
+
 // What a node would run with as primary. Contains secrets, so only data nodes get it.
 struct node_configuration {
     std::vector<parameter_state> parameters{};  // those that are set somewhere, or pending
@@ -74,11 +77,12 @@ struct node_configuration {
     bool refuses_standbys = false;     // no other data node could stream from it
     std::string missing_archiver{};    // a program that archive_command needs
     std::optional<server_certificate> certificate{};  // nothing: ssl is off, or unknown
+    std::optional<host_settings> host{};              // [previous release] Optional.
 
     void fields(auto& field) {
         API_FIELDS(parameters, hba, ident, software, version, own_names, accepted);
         API_FIELDS_IF_SET(software_in_use, with_unlogged_tables, hba_error, settings_error,
-                          refuses_standbys, missing_archiver, certificate);
+                          refuses_standbys, missing_archiver, certificate, host);
     }
 };
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "features/parameters/host_settings.hpp"
 #include "features/parameters/parameter_policy.hpp"
 
 namespace repld {
@@ -23,7 +24,10 @@ bool can_match(const std::string& entry, const std::set<std::string>& names) {
         std::ranges::none_of(entry, [](char c) { return c == ' ' || (c >= 'A' && c <= 'Z'); });
     const auto next =
         names.lower_bound(entry.substr(0, entry.size() - (entry.ends_with('*') ? 1 : 0)));
-    return is_custom_parameter || (next != names.end() && matches_entry(entry, *next)) ||
+    const bool is_host_setting = std::ranges::any_of(
+        host_setting_names(), [&](const std::string& name) { return matches_entry(entry, name); });
+    return is_custom_parameter || is_host_setting ||
+           (next != names.end() && matches_entry(entry, *next)) ||
            matches_entry(entry, "PostgreSQL") || std::ranges::count(difference_kinds, entry) > 0 ||
            std::ranges::any_of(open_name_prefixes, [&](std::string_view prefix) {
                return entry.starts_with(prefix) || matches_entry(entry, prefix);

@@ -11,6 +11,7 @@
 #include "core/strings.hpp"
 #include "features/parameters/accepted.hpp"
 #include "features/parameters/hba_comparison.hpp"
+#include "features/parameters/host_settings.hpp"
 #include "features/parameters/parameter_policy.hpp"
 #include "features/parameters/server_certificate.hpp"
 #include "platform/parse_number.hpp"
@@ -160,6 +161,7 @@ public:
         for (const auto& [name, parameter] : named) compare_parameter(*parameter);
         compare_ident();
         compare_software();
+        compare_hosts();
         if (auto rejected = compare_certificates(primary_, standby_))
             found_.push_back(std::move(*rejected));
         for (const std::string& database : primary_.with_unlogged_tables)
@@ -339,6 +341,16 @@ private:
         for (const std::string& line : standby_.ident)
             if (!primary_.ident.contains(line))
                 found_.push_back({{}, "pg_ident.conf", line, "missing", "present"});
+    }
+
+    void compare_hosts() {
+        if (!primary_.host || !standby_.host) return;
+        const auto same = [this](const std::string& ours, const std::string& theirs) {
+            return is_same({}, {ours, theirs});
+        };
+        for (api::difference& d :
+             compare_host_settings(*primary_.host, *standby_.host, options_.hide_secrets, same))
+            found_.push_back(std::move(d));
     }
 
     void compare_software() {

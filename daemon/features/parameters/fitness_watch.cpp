@@ -9,6 +9,7 @@
 #include "features/parameters/comparison.hpp"
 #include "features/parameters/diff.hpp"
 #include "features/parameters/fitness.hpp"
+#include "features/parameters/host_settings.hpp"
 #include "features/parameters/node_configuration.hpp"
 #include "platform/boottime.hpp"
 #include "platform/files.hpp"
@@ -91,9 +92,10 @@ task<void> fitness_watch::round() {
         stamp = co_await node_.server->instance().query_value(stamp_question, stamp_limit);
     if (!stamp) co_return co_await note_failure(stamp.error());
     const auto& accepted = node_.host.config.postgres->accept_differences;
-    stamp_ = fmt::format(
-        "{:x}", std::hash<std::string>()(fmt::format("{} {} {}", *stamp, fmt::join(accepted, ","),
-                                                     refuses_standbys(node_))));
+    std::string state =
+        fmt::format("{} {} {}", *stamp, fmt::join(accepted, ","), refuses_standbys(node_));
+    for (const auto& [name, value] : host_settings_of(node_.host.config)) state += name + value;
+    stamp_ = fmt::format("{:x}", std::hash<std::string>()(state));
 
     const boot_time now = platform::boot_now();
     const bool refresh = !keeps_reference &&

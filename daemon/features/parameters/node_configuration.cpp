@@ -10,6 +10,7 @@
 
 #include "config/endpoint.hpp"
 #include "features/parameters/hba_comparison.hpp"
+#include "features/parameters/host_settings.hpp"
 #include "features/parameters/server_certificate.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/archive/archive_command.hpp"
@@ -265,6 +266,7 @@ task<result<api::node_configuration>> collect_configuration(node_services node, 
     if (!hba_errors->empty()) found.hba_error = *hba_errors->begin();
     if (!broken->empty()) found.settings_error = *broken->begin();
     found.refuses_standbys = refuses_standbys(node);
+    found.host = host_settings_of(node.host.config);
     if (const auto& section = node.host.config.postgres)
         found.accepted.insert(section->accept_differences.begin(),
                               section->accept_differences.end());
