@@ -124,6 +124,7 @@ constexpr cause_traits rows[] = {
      critical,
      {intended_peer_absence, peer_unavailable, running_operation, same_login_fix}},
     {cause_id::replication_lag, "replication-lag", critical, {}, {out_of_service}},
+    {cause_id::reservation, "reservation", notice},
     {cause_id::rewind, "rewind", critical},
     {cause_id::role, "role", critical, {}, {out_of_service}},
     {cause_id::room, "room", critical},

@@ -109,6 +109,7 @@ enum class cause_id {
     repld_versions,
     replication_connections,
     replication_lag,
+    reservation,
     rewind,
     role,
     room,

@@ -55,8 +55,12 @@ struct drain_request {
     std::string node{};
     bool force = false;
     bool dry_run = false;
+    bool approved = false;  // by the former primary, before its switchover
 
-    void fields(auto& field) { API_FIELDS(node, force, dry_run); }
+    void fields(auto& field) {
+        API_FIELDS(node, force, dry_run);
+        API_FIELDS_IF_SET(approved);
+    }
 };
 
 struct undrain_request {

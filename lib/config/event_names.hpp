@@ -18,7 +18,7 @@ inline constexpr std::string_view event_names =
     "node_adopted "
     "node_join node_kept node_moved node_rejoin node_rejoin_started node_remove node_removed "
     "node_reachable node_unreachable parameter_changed hba_applied remote_command "
-    "node_changed node_drained node_synced node_undrained "
+    "node_changed node_drained node_synced node_undrained node_reserved node_released "
     "node_unadmitted not_a_candidate not_archived password_changed paused pooler_not_paused "
     "pooler_not_resumed pooler_not_routed poolers_resumed prepare_again prepared_again promote "
     "promoted promotion_refused rejoin_failed rejoin_given_up released replay_paused "
