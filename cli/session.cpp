@@ -1,5 +1,6 @@
 #include "session.hpp"
 
+#include "api/remote.hpp"
 #include "api/status.hpp"
 #include "if_needed.hpp"
 #include "output/text.hpp"
@@ -7,6 +8,20 @@
 #include <spdlog/fmt/fmt.h>
 
 namespace repld::cli {
+namespace {
+
+// The local daemon gives up first, and names the node that is silent.
+result<response> ask_node(const host_settings& host, const std::string& node,
+                          const request& question, patience wait,
+                          const progress_handler& on_progress) {
+    api::remote_request wrapped{node, question.command, question.args};
+    if (!wait.silence)
+        wrapped.limit = std::chrono::duration_cast<std::chrono::milliseconds>(wait.overall);
+    wait.overall += reading_limit;
+    return ask_local(host, to_request(wrapped, question.what), wait, on_progress);
+}
+
+}  // namespace
 
 exit_code fail(const session& s, const error& why) {
     s.out.fail(why);
@@ -45,7 +60,8 @@ outcome ask(session& s, const request& question, const patience& wait, progress_
     s.out.explain(fmt::format("connecting to the daemon at {}", host->control_socket));
     progress_handler on_progress;
     if (display != nullptr) on_progress = [display](const json& body) { display->show(body); };
-    auto answer = ask_local(*host, question, wait, on_progress);
+    auto answer = s.node.empty() ? ask_local(*host, question, wait, on_progress)
+                                 : ask_node(*host, s.node, question, wait, on_progress);
     if (display != nullptr) display->finish();
     if (!answer) {
         s.out.fail(answer.error());

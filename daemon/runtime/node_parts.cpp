@@ -9,6 +9,7 @@
 #include "features/parameters/sync.hpp"
 #include "features/probes/limit_overrides.hpp"
 #include "features/probes/reconnect.hpp"
+#include "features/remote/remote_commands.hpp"
 #include "features/security/secret_commands.hpp"
 #include "halt_point.hpp"
 #include "operations/abort.hpp"
@@ -103,6 +104,7 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
     add_diff_commands(commands, services);
     add_parameter_commands(commands, services);
     add_sync_commands(commands, services);
+    add_remote_commands(commands, services, requests);
     concern_sources.emplace_back(
         [this](duration limit) { return difference_concerns(services, limit); });
     add_secret_commands(commands, {services.cluster, services.peers, services.events, services.host,

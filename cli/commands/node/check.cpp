@@ -8,6 +8,7 @@
 #include "api/doctor.hpp"
 #include "commands/commands.hpp"
 #include "core/strings.hpp"
+#include "node_option.hpp"
 #include "output/outcome_view.hpp"
 #include "output/text.hpp"
 
@@ -95,7 +96,7 @@ std::string size_of(const json& facts, const char* key) {
     return bytes ? bytes_text(*bytes) : std::string();
 }
 
-exit_code run_node_status(session& s) {
+exit_code run_node_status(session& s, api::no_fields) {
     auto [code, answer] = ask(s, {"node status"}, {reading_limit});
     if (!answer) return code;
     const json& r = answer->result;
@@ -147,7 +148,7 @@ void add_node_check(CLI::App* group, command& chosen) {
     auto* status =
         add_command(group, "status", "Show this node's role, WAL position, slots and vote.",
                     "replctl node status --format json");
-    status->callback([&chosen] { chosen = run_node_status; });
+    on_parsed_for_node(status, chosen, std::make_shared<api::no_fields>(), run_node_status);
 
     auto* check = add_command(group, "check",
                               "Run health checks on this node, optionally as a Nagios plugin.",
@@ -160,8 +161,7 @@ void add_node_check(CLI::App* group, command& chosen) {
     }
     check->add_flag("--nagios", options->nagios,
                     "one line per check; exit code 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN");
-    check->callback(
-        [options, &chosen] { chosen = [options](session& s) { return run_check(s, *options); }; });
+    on_parsed_for_node(check, chosen, options, run_check);
 }
 
 }  // namespace repld::cli

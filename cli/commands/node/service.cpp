@@ -5,6 +5,7 @@
 
 #include "api/control.hpp"
 #include "commands/commands.hpp"
+#include "node_option.hpp"
 #include "output/outcome_view.hpp"
 #include "output/text.hpp"
 
@@ -60,7 +61,7 @@ void add_node_service(CLI::App* group, command& chosen) {
                   "proceed even if commits would block on this node, or configuration errors would "
                   "prevent a restart; turns a stuck shutdown into an immediate one");
     app->add_flag("--dry-run", options->dry_run, "only check and report, change nothing");
-    on_parsed(app, chosen, options, run_service);
+    on_parsed_for_node(app, chosen, options, run_service);
 }
 
 }  // namespace repld::cli

@@ -8,6 +8,7 @@
 #include "api/sync.hpp"
 #include "commands/commands.hpp"
 #include "confirm.hpp"
+#include "node_option.hpp"
 #include "output/json_view.hpp"
 #include "output/text.hpp"
 
@@ -28,7 +29,8 @@ void show_sync_changes(const session& s, const api::sync_response& sync) {
                            "\n");
     table rows(
         csv ? std::vector<std::string>{"action", "kind", "name", "node_value", "source_value"}
-            : std::vector<std::string>{"Action", "Kind", "Name", "Here",
+            : std::vector<std::string>{"Action", "Kind", "Name",
+                                       s.node.empty() ? "Here" : "On " + printable(sync.node),
                                        fmt::format("On {}", printable(sync.source))});
     for (const api::sync_change& c : sync.changes)
         rows.add({wire_names(c.what).at(static_cast<std::size_t>(c.what)), printable(c.kind),
@@ -61,9 +63,11 @@ exit_code run_node_sync(session& s, const sync_options& options) {
         for (const api::sync_change& c : answer->changes)
             if (c.what == api::sync_change::action::remove) removed.push_back(c.name);
         if (!removed.empty() && !options.yes) {
-            const exit_code sure = confirm_lines(
-                s, "These rules exist only on this node, and will be removed:", removed,
-                answer->node);
+            const exit_code sure =
+                confirm_lines(s,
+                              fmt::format(R"(These rules exist only on "{}", and will be removed:)",
+                                          printable(answer->node)),
+                              removed, answer->node);
             if (sure != exit_code::done) return sure;
         }
         request.dry_run = false;
@@ -92,7 +96,7 @@ void add_node_sync(CLI::App* group, command& chosen) {
     app->add_flag("--yes", options->yes,
                   "do not ask before removing rules that only this node has");
     app->add_flag("--dry-run", options->request.dry_run, "only check and report, change nothing");
-    on_parsed(app, chosen, options, run_node_sync);
+    on_parsed_for_node(app, chosen, options, run_node_sync);
 }
 
 }  // namespace repld::cli

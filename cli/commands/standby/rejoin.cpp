@@ -7,6 +7,7 @@
 #include "api/control.hpp"
 #include "commands/commands.hpp"
 #include "confirm.hpp"
+#include "node_option.hpp"
 #include "output/outcome_view.hpp"
 #include "shared_options.hpp"
 
@@ -87,7 +88,7 @@ void add_node_rejoin(CLI::App* group, command& chosen) {
                     "rejoin setting)")
         ->type_name("METHOD");
     add_wait_option(app, *options);
-    on_parsed(app, chosen, options, run_rejoin<api::rejoin_request>);
+    on_parsed_for_node(app, chosen, options, run_rejoin<api::rejoin_request>);
 }
 
 void add_standby_rejoin(CLI::App* group, command& chosen) {
@@ -121,7 +122,7 @@ void add_standby_rejoin(CLI::App* group, command& chosen) {
                     "proceed even if commits would block on this node");
     clone->add_flag("--yes", cloning->yes, "do not ask for confirmation");
     add_wait_option(clone, *cloning);
-    on_parsed(clone, chosen, cloning, run_clone);
+    on_parsed_for_node(clone, chosen, cloning, run_clone);
 }
 
 void add_register(CLI::App* group, command& chosen, member_role role) {

@@ -108,7 +108,7 @@ result<void> dispatcher::check_token(const command_entry& command, const json& a
 
 // Enforces the condition of a command that needs a cluster, and names the operator.
 task<result<void>> dispatcher::admit(const command_entry& command, json& arguments,
-                                     const net::request_origin& origin) {
+                                     const net::request_origin& origin, std::string by) {
     const api::command_spec& spec = command.spec;
     if (cluster_.state() == nullptr) co_return cluster_.not_in_a_cluster();
     if (has_token_only(origin)) co_return check_token(command, arguments, origin);
@@ -128,26 +128,26 @@ task<result<void>> dispatcher::admit(const command_entry& command, json& argumen
     if (spec.needs == api::condition::led)
         co_await cluster_.changes.until(led, host_.process.started + first_leader_patience);
     // Set by the daemon of the node where the command was typed, never by the operator.
-    std::string by = co_await operator_name(origin.user_id);
+    if (by.empty()) by = co_await operator_name(origin.user_id);
     arguments["by"] = std::move(by);
     arguments.erase("forwarded");
     co_return result<void>();
 }
 
 task<json> dispatcher::run(const command_entry& command, json arguments, net::request_origin origin,
-                           net::progress_sink progress) {
+                           std::string by, net::progress_sink progress) {
     const api::command_spec& spec = command.spec;
     const bool local = origin.from == request_channel::local;
     if (local && command.answer_early)
         if (auto early = command.answer_early(arguments)) co_return std::move(*early);
     std::shared_ptr<void> state_kept;
     if (spec.needs == api::condition::anywhere && local && !cluster_.durable().in_cluster()) {
-        std::string by = co_await operator_name(origin.user_id);
+        if (by.empty()) by = co_await operator_name(origin.user_id);
         arguments["by"] = std::move(by);
     } else if (spec.needs != api::condition::none) {
         state_kept = cluster_.keep_state();
         if (!state_kept) co_return api::encode_failure(cluster_.not_in_a_cluster());
-        const auto admitted = co_await admit(command, arguments, origin);
+        const auto admitted = co_await admit(command, arguments, origin, std::move(by));
         if (!admitted) co_return api::encode_failure(admitted.error());
         if (command.prepare)
             if (const auto why = command.prepare(arguments)) co_return api::encode_failure(*why);
@@ -174,6 +174,19 @@ task<json> dispatcher::run(const command_entry& command, json arguments, net::re
 
 task<json> dispatcher::answer(json request, net::request_origin origin,
                               net::progress_sink progress) {
+    return dispatch(std::move(request), std::move(origin), {}, std::move(progress));
+}
+
+task<json> dispatcher::answer_for(std::string by, std::string command, json arguments,
+                                  net::progress_sink progress) {
+    net::request_origin origin;
+    origin.from = request_channel::local;
+    json request = {{"command", std::move(command)}, {"args", std::move(arguments)}};
+    return dispatch(std::move(request), std::move(origin), std::move(by), std::move(progress));
+}
+
+task<json> dispatcher::dispatch(json request, net::request_origin origin, std::string by,
+                                net::progress_sink progress) {
     if (const auto why = why_too_long(request, "request")) co_return api::encode_failure(*why);
     if (!request.is_object()) request = json::object();
     const std::string name = request.value("command", std::string());
@@ -196,7 +209,7 @@ task<json> dispatcher::answer(json request, net::request_origin origin,
         co_await cluster_.changes.until(checked, host_.process.started + first_check_patience);
     error wrong{errc::usage, fmt::format("invalid arguments for \"{}\"", name)};
     try {
-        co_return co_await run(*command, std::move(arguments), std::move(origin),
+        co_return co_await run(*command, std::move(arguments), std::move(origin), std::move(by),
                                std::move(progress));
     } catch (const invalid_arguments& e) {
         wrong.detail = e.detail;

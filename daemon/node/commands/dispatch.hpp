@@ -21,12 +21,19 @@ public:
 
     // {"command", "args"} -> an encoded api::reply.
     task<json> answer(json request, net::request_origin origin, net::progress_sink progress);
+    // The same as if the operator `by` had sent it to the control socket. The caller has checked
+    // that they may.
+    task<json> answer_for(std::string by, std::string command, json arguments,
+                          net::progress_sink progress);
 
 private:
+    // `by`: the operator of a local request; empty: the user at the other end of the socket.
+    task<json> dispatch(json request, net::request_origin origin, std::string by,
+                        net::progress_sink progress);
     task<json> run(const command_entry& command, json arguments, net::request_origin origin,
-                   net::progress_sink progress);
+                   std::string by, net::progress_sink progress);
     task<result<void>> admit(const command_entry& command, json& arguments,
-                             const net::request_origin& origin);
+                             const net::request_origin& origin, std::string by);
     task<std::string> operator_name(std::uint32_t user);
     [[nodiscard]] result<void> check_token(const command_entry& command, const json& arguments,
                                            const net::request_origin& origin) const;
