@@ -26,6 +26,7 @@ struct typed_command {
     global_options global;
     command run;
     std::vector<std::string> notices{};  // words of repmgr that stand for others here
+    std::string named_file{};            // as in typing_error
 };
 
 // Text that was asked for (--help, --version), to be printed as it is.
@@ -37,6 +38,7 @@ struct asked_text {
 struct typing_error {
     error what;
     output_format format = output_format::as_table;
+    std::string named_file{};  // repld's configuration file, if the command line names one
 };
 
 // Fills `root` with the whole command line: parse() reads it, and the manual and the shell

@@ -3,6 +3,7 @@
 #include <cstdio>
 #include <string>
 
+#include "output/command_context.hpp"
 #include "output/json_view.hpp"
 #include "output/text.hpp"
 
@@ -26,7 +27,7 @@ std::string clean(std::string_view text) {
 }
 
 void labelled(const char* label, tint shade, std::string_view text, const console& to) {
-    const std::string all = wrap_prose(label + (" " + clean(text)), to.width);
+    const std::string all = wrap_prose(label + (" " + to.in_context(clean(text))), to.width);
     write(stderr, tinted(label, shade, to.stderr_colours) +
                       all.substr(std::string_view(label).size()) + "\n");
 }
@@ -38,7 +39,11 @@ void console::print(std::string_view text) const {
 }
 
 void console::print_wrapped(std::string_view text) const {
-    print(wrap_prose(text, width));
+    print(wrap_prose(in_context(text), width));
+}
+
+std::string console::in_context(std::string_view text) const {
+    return with_config_file(text, config_file);
 }
 
 void console::notice(std::string_view text) const {
@@ -50,7 +55,8 @@ void console::warning(std::string_view text) const {
 }
 
 void console::remark(std::string_view text) const {
-    write(stderr, wrap_prose(clean(text), text.starts_with("HINT:") ? width : 0) + "\n");
+    write(stderr,
+          wrap_prose(in_context(clean(text)), text.starts_with("HINT:") ? width : 0) + "\n");
 }
 
 void console::explain(std::string_view text) const {

@@ -18,10 +18,15 @@ public:
     colours stderr_colours = colours::off;
     bool verbose = false;
     std::size_t width = 0;  // of the terminal, which tables have to fit; 0: no limit
+    // The file that the commands in messages must name with -f; empty: they need none.
+    std::string config_file;
 
     // To stdout, as it is.
     void print(std::string_view text) const;
-    void print_wrapped(std::string_view text) const;  // sentences, to the width of the terminal
+    // Sentences, to the width of the terminal. Like all that goes to stderr, they are in_context().
+    void print_wrapped(std::string_view text) const;
+    // The text, with its commands completed for the cluster that was addressed. Never for data.
+    [[nodiscard]] std::string in_context(std::string_view text) const;
 
     // To stderr, control characters replaced: "NOTICE: ...", "WARNING: ...", or the bare line.
     void notice(std::string_view text) const;

@@ -92,6 +92,7 @@ struct node_status {
     readiness ready;
     std::string configuration_stamp;  // changes with the configuration of its server
     std::string why_fitness_unknown;
+    std::vector<std::string> pending_restart;  // the parameters that wait for one
     std::set<node_id> cannot_follow;    // the nodes whose servers refuse it as a standby
     std::string advice;                 // advise_repair()
     std::optional<api::action> repair;  // the command in that advice
@@ -182,6 +183,7 @@ struct node_status {
         field("readiness", ready);
         field.if_set("configuration_stamp", configuration_stamp);
         field.if_set("why_fitness_unknown", why_fitness_unknown);
+        field.if_set("pending_restart", pending_restart);
         field.if_set("cannot_follow", cannot_follow);
         field.if_set("archive", archive);
         field.if_set("damage", damage);

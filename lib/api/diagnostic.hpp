@@ -64,6 +64,8 @@ struct diagnostic {
     // For finding root causes; not sent.
     std::string peer{};     // the other node that it concerns
     bool intended = false;  // an operator has asked for it, so it also explains graver findings
+    // The node whose own problem this one follows from. People are shown it as a part of that.
+    std::string caused_by{};
     bool operator==(const diagnostic&) const = default;
 
     [[nodiscard]] bool is_problem() const { return severity >= severity_level::unknown; }
@@ -71,7 +73,7 @@ struct diagnostic {
         API_FIELDS_IF_SET(check);
         if (!check.empty()) field("node", node);
         API_FIELDS(text, hint, severity);
-        API_FIELDS_IF_SET(detail, action);
+        API_FIELDS_IF_SET(detail, action, caused_by);
         bool advisory = !is_problem();  // only written
         API_FIELDS_IF_SET(advisory);
     }

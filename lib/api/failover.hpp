@@ -49,12 +49,13 @@ struct failover_summary {
     double age_seconds = 0;
     bool resolved = false;  // the failed node has rejoined, or was removed
     std::vector<std::string> sentences{};
+    std::vector<std::string> routine{};  // as in explain_response
 
     void fields(auto& field) {
         API_FIELDS(failed_id, failed, promoted, timeline, cause, choice, outage_seconds,
                    outage_is_minimum, loss, lost_bytes, loss_window_seconds, age_seconds, resolved,
                    sentences);
-        API_FIELDS_IF_SET(commit_outage_seconds, promotion_seconds, synchronous);
+        API_FIELDS_IF_SET(commit_outage_seconds, promotion_seconds, synchronous, routine);
     }
 };
 
@@ -108,12 +109,13 @@ struct node_explanation {
     // Only between daemons: a node_report, as lib/protocol encodes it.
     std::optional<json> report{};
     std::vector<node_id> election_awaits{};
+    std::vector<std::string> routine{};  // as in explain_response
 
     void fields(auto& field) {
         API_FIELDS(name, id, sentences, decisions, reachable);
         if (!reachable) return;
         API_FIELDS(leads, writable, term, why_not_candidate);
-        API_FIELDS_IF_SET(why_not_writable, details, report, election_awaits);
+        API_FIELDS_IF_SET(why_not_writable, details, report, election_awaits, routine);
     }
 };
 
@@ -146,10 +148,12 @@ struct explain_response {
     std::vector<node_explanation> nodes{};
     std::optional<failover_summary> last_failover{};
     std::vector<diagnostic> problems{};  // the root causes that `sentences` leaves out
+    // Those of `sentences` that describe normal operation or repeat a problem, for --verbose.
+    std::vector<std::string> routine{};
 
     void fields(auto& field) {
         API_FIELDS(cluster, source, sentences, nodes, last_failover);
-        API_FIELDS_IF_SET(problems);
+        API_FIELDS_IF_SET(problems, routine);
         field("recommendation", recommended);
     }
 };

@@ -117,8 +117,11 @@ struct member_report {
     std::optional<obstacles> takeover_obstacles{};
     // Why it is out of service, or does not stream, as the operator intends; empty: it is not.
     std::string planned{};
+    bool synchronous = false;                    // it confirms commits now
+    std::vector<std::string> pending_restart{};  // the parameters that wait for one
 
     void fields(auto& field) {
+        API_FIELDS_IF_SET(synchronous, pending_restart);
         API_FIELDS_IF_SET(former_primary, repld_version, postgres_version, drained, no_sync,
                           no_reads, repld_commit, commit_obstacles, takeover_obstacles, planned);
         API_FIELDS(id, name, role, state, reachable, reason, upstream, upstream_wished, streaming,

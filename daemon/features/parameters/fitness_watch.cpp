@@ -96,6 +96,8 @@ task<void> fitness_watch::round() {
         fmt::format("{} {} {}", *stamp, fmt::join(accepted, ","), refuses_standbys(node_));
     for (const auto& [name, value] : host_settings_of(node_.host.config)) state += name + value;
     stamp_ = fmt::format("{:x}", std::hash<std::string>()(state));
+    co_await pending_restart_.update(node_, stamp_);
+    if (!job_.may_run()) co_return;
 
     const boot_time now = platform::boot_now();
     const bool refresh = !keeps_reference &&
@@ -194,6 +196,7 @@ task<void> fitness_watch::set_verdict(fitness verdict) {
 void fitness_watch::describe(node_status& status) const {
     status.configuration_stamp = stamp_;
     status.why_fitness_unknown = why_unknown_;
+    status.pending_restart = pending_restart_.parameters(node_);
 }
 
 std::vector<diagnostic> fitness_watch::problems() const {

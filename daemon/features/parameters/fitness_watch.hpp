@@ -9,6 +9,7 @@
 
 #include "api/parameters.hpp"
 #include "core/fitness.hpp"
+#include "features/parameters/pending_restart.hpp"
 #include "node/scheduler.hpp"
 #include "node/services.hpp"
 
@@ -42,7 +43,7 @@ public:
 
     // A primary is unfit while it has defects that it had as a standby, and otherwise unknown.
     [[nodiscard]] fitness verdict() const { return verdict_; }
-    // Adds this node's configuration stamp, and why its verdict is unknown.
+    // Adds this node's configuration stamp, its pending restart, and why its verdict is unknown.
     void describe(node_status& status) const;
 
 private:
@@ -71,6 +72,7 @@ private:
     boot_time retry_at_{};
     bool failed_ = false;  // the last assessment
     std::string why_unknown_;
+    pending_restart_watch pending_restart_;
 };
 
 }  // namespace repld
