@@ -231,11 +231,12 @@ struct node_report {
     std::vector<long_link> links{};
     bool guard_normal_priority = false;
     std::vector<std::string> accepted_warnings{};  // node.accept_warnings
+    std::vector<diagnostic> access{};              // who can reach it, and how it is authenticated
 
     void fields(auto& field) {
         API_FIELDS(program_version, guard, clock_jumps, state_writable, host);
         API_FIELDS_IF_SET(tablespaces, server, unsaved_tables, write_ms, links,
-                          guard_normal_priority, accepted_warnings);
+                          guard_normal_priority, accepted_warnings, access);
         field("troubles", problems);
         field("proofs", credentials);
         field("reached", connections);
