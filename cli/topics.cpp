@@ -50,8 +50,8 @@ const std::vector<topic>& topics() {
     static const std::vector<topic> all{
         {"Everyday commands",
          {"cluster show", "cluster explain", "cluster event", "cluster whatif", "node check",
-          "doctor", "standby switchover", "cluster restart", "node drain", "node undrain",
-          "cluster pause", "cluster resume", "cluster settings"}},
+          "doctor", "standby switchover", "cluster restart", "node ok-to-stop", "node drain",
+          "node undrain", "cluster pause", "cluster resume", "cluster settings"}},
         {"Status and diagnosis",
          {"cluster status", "cluster watch", "cluster dsn", "cluster slots", "cluster diff",
           "cluster matrix", "cluster crosscheck", "node status", "daemon status", "config check"}},

@@ -140,7 +140,8 @@ void node_parts::add_cluster_commands() {
         co_await acknowledge_everywhere(services.cluster, services.peers);
     };
     add_settings_command(commands, services);
-    add_attribute_commands(commands, services);
+    add_attribute_commands(commands, services, reservation);
+    reservation.add_commands(commands);
     add_create_command(commands, creation);
     add_member_commands(commands, services);
     add_leave_command(commands, {services, proofs, slots, peers, joining, pause});
@@ -183,6 +184,7 @@ void node_parts::add_jobs() {
     login.add_jobs(jobs);
     http.add_jobs(jobs);
     damage.add_jobs(jobs);
+    reservation.add_jobs(jobs);
     if (!server) return;
     server->add_jobs(jobs);
     archive->add_jobs(jobs);

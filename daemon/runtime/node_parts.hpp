@@ -29,6 +29,7 @@
 #include "operations/other_servers.hpp"
 #include "operations/paused_server.hpp"
 #include "operations/rejoin/rejoin.hpp"
+#include "operations/reservation.hpp"
 #include "operations/restore/stager.hpp"
 #include "operations/switchover/asked_switchovers.hpp"
 #include "operations/switchover/switchover.hpp"
@@ -80,6 +81,7 @@ public:
     metadata_keeper metadata{services, board,
                              [this] { return whatif_verdicts(services.cluster, services.peers); }};
     damage_keeper damage{services};
+    host_reservation reservation{services};
     failover_summaries failovers{services};
     asked_switchovers asked;
     follow_trials trials{services};

@@ -52,10 +52,11 @@ struct ok_to_stop_response {
     std::optional<std::string> successor{};          // if the node is the primary
     bool dry_run = false;
     std::vector<stop_obstacle> reasons{};
+    std::string reason{};  // their texts
     std::string text{};
 
     void fields(auto& field) {
-        API_FIELDS(node, ok, reserved_seconds, successor, dry_run, reasons, text);
+        API_FIELDS(node, ok, reserved_seconds, successor, dry_run, reasons, reason, text);
     }
 };
 

@@ -5,6 +5,7 @@
 
 #include "api/member_attributes.hpp"
 #include "commands/commands.hpp"
+#include "commands/node/ok_to_stop.hpp"
 #include "output/outcome_view.hpp"
 
 namespace repld::cli {
@@ -42,11 +43,12 @@ void add_node_attributes(CLI::App* group, command& chosen) {
                               "replctl node drain n2");
     const auto draining = add_member_options<api::drain_request>(drain, chosen);
     drain->add_flag("-F,--force", draining->force,
-                    "even if commits would block; a switchover is forced too");
+                    "even if \"node ok-to-stop\" says no; a switchover is forced too");
 
     auto* undrain = add_command(group, "undrain", "Return a drained node to service.",
                                 "replctl node undrain n2");
     add_member_options<api::undrain_request>(undrain, chosen);
+    add_node_ok_to_stop(group, chosen);
 }
 
 }  // namespace repld::cli

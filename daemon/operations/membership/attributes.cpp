@@ -13,9 +13,11 @@
 #include "core/placement.hpp"
 #include "node/commit_waits.hpp"
 #include "node/limits.hpp"
+#include "operations/reservation.hpp"
 #include "platform/boottime.hpp"
 #include "policy/successors.hpp"
 #include "policy/verdicts.hpp"
+#include "report/whatif/stop_survey.hpp"
 
 namespace repld {
 
@@ -215,13 +217,34 @@ task<member_reply> set_attributes(const node_services& ctx, const api::node_set_
     co_return reply;
 }
 
+struct drain_context : node_services {
+    const host_reservation& reservation;
+};
+
+// The answer of `node ok-to-stop`.
+task<result<void>> check_drain(const drain_context& ctx, const api::drain_request& request,
+                               node_id id) {
+    if (request.force || request.approved) co_return result<void>();
+    stop_facts facts = co_await survey_members(ctx.cluster, ctx.peers);
+    facts.reservations[ctx.cluster.id()] = ctx.reservation.describe();
+    const stop_verdict verdict = judge_stop(facts, id, stop_kind::drain);
+    if (verdict.obstacles.empty()) co_return result<void>();
+    const std::string hint = verdict.hint();
+    co_return error{
+        errc::refused,
+        fmt::format("cannot drain {}: {}", ctx.cluster.quoted_name(id), verdict.reason()), "",
+        fmt::format("{}{}To drain it anyway, use --force.", hint, hint.empty() ? "" : " ")};
+}
+
 // The switchover comes first: if it fails, nothing has changed.
-task<member_reply> drain_primary(const node_services& ctx, const api::drain_request& request,
+task<member_reply> drain_primary(const drain_context& ctx, const api::drain_request& request,
                                  const request_context& call, change_member change) {
     const std::string cannot = fmt::format("cannot drain {}", ctx.cluster.quoted_name(change.id));
     error refusal{errc::refused, cannot, "It is the primary, and no standby can take over.",
                   "See \"replctl cluster show\"."};
     co_await await_synchronous_standbys(ctx);
+    const auto allowed = co_await check_drain(ctx, request, change.id);
+    if (!allowed) co_return allowed.error();
     co_await ctx.peers.refresh_statuses();
     const cluster_snapshot now = snapshot_of(ctx.cluster, ctx.peers);
     auto able = successors(now, handover::planned);
@@ -255,12 +278,15 @@ task<member_reply> drain_primary(const node_services& ctx, const api::drain_requ
             co_return reply;
         }
         call.report("drain", fmt::format("\"{}\" is now the primary", order.to));
-        co_return co_await ctx.peers.call_leader(request, limit, call.progress);
+        // The other standbys are only now following the new primary.
+        api::drain_request approved = request;
+        approved.approved = true;
+        co_return co_await ctx.peers.call_leader(approved, limit, call.progress);
     }
     co_return refusal;
 }
 
-task<member_reply> drain_node(const node_services& ctx, const api::drain_request& request,
+task<member_reply> drain_node(const drain_context& ctx, const api::drain_request& request,
                               const request_context& call) {
     const cluster_state& state = *ctx.cluster.state();
     const member* target = member_called(state, request.node);
@@ -270,6 +296,11 @@ task<member_reply> drain_node(const node_services& ctx, const api::drain_request
         co_return co_await drain_primary(ctx, request, call, change);
     member_reply reply = rehearse_live(ctx, state, change, request.dry_run);
     if (!reply) co_return reply;
+    if (reply->changed) {
+        if (!request.approved) co_await await_synchronous_standbys(ctx);
+        const auto allowed = co_await check_drain(ctx, request, change.id);
+        if (!allowed) co_return allowed.error();
+    }
     if (request.dry_run) {
         reply->text = reply->changed ? fmt::format("would drain node \"{}\"", reply->node)
                                      : fmt::format("node \"{}\" is already drained", reply->node);
@@ -309,9 +340,10 @@ task<member_reply> undrain_node(const node_services& ctx, const api::undrain_req
 
 }  // namespace
 
-void add_attribute_commands(command_table& table, const node_services& services) {
+void add_attribute_commands(command_table& table, const node_services& services,
+                            const host_reservation& reservation) {
     table.add<api::node_set_request>(set_attributes, services);
-    table.add<api::drain_request>(drain_node, services);
+    table.add<api::drain_request>(drain_node, drain_context{services, reservation});
     table.add<api::undrain_request>(undrain_node, services);
 }
 

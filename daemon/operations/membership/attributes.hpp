@@ -10,7 +10,10 @@
 
 namespace repld {
 
-void add_attribute_commands(command_table& table, const node_services& services);
+class host_reservation;
+
+void add_attribute_commands(command_table& table, const node_services& services,
+                            const host_reservation& reservation);
 
 // One problem for each value that `file` states and the cluster has otherwise.
 [[nodiscard]] std::vector<diagnostic> find_disagreements(const config::node_section& file,

@@ -22,6 +22,7 @@
 #include "report/doctor/doctor_checks.hpp"
 #include "report/status/server_inquiry.hpp"
 #include "report/status/status_reporter.hpp"
+#include "report/whatif/stop_survey.hpp"
 #include "report/whatif/whatif.hpp"
 #include "report/whatif/wording.hpp"
 #include "server/inspect/host_facts.hpp"
@@ -218,6 +219,9 @@ task<api::reply<api::doctor_response>> run_doctor(const doctor_context& c) {
     view.unprotected = unprotected_members(state, c.peers);
 
     std::vector<diagnostic> found = run_doctor_checks(view);
+    node_set responding;
+    for (const auto& [id, report] : view.reports) responding.insert(id);
+    add_margin_finding(known_stop_facts(c.cluster, c.peers, responding), found);
     add_whatif_findings(state, whatif_rows(c.cluster, c.peers), found);
     for (diagnostic& each : found)
         if (each.action) add_advice(each, snapshot_of(c.cluster, c.peers), each.node.value_or(""));

@@ -12,6 +12,7 @@
 #include "node/gather.hpp"
 #include "node/unprotected.hpp"
 #include "policy/verdicts.hpp"
+#include "report/whatif/stop_verdict.hpp"
 #include "report/whatif/wording.hpp"
 
 namespace repld {
@@ -26,47 +27,6 @@ node_set linked_members(const peer_service& peers) {
     for (const net::link_status& link : peers.links())
         if (link.up) linked.insert(link.peer);
     return linked;
-}
-
-forecast_input collect_input(const cluster_service& cluster, const peer_service& peers,
-                             const node_set& reachable) {
-    const std::optional<accepted_value>& accepted = cluster.durable().accepted;
-    REPLD_ASSERT(accepted.has_value());
-    forecast_input input{*accepted};
-    const node_status own = peers.own_status();
-    for (const member& m : input.current.value.members) {
-        const node_status* status = m.id == own.id ? &own : peers.status(m.id);
-        if (status == nullptr || (m.id != own.id && !reachable.contains(m.id))) continue;
-        readiness ready = status->ready;
-        if (const auto defect = defect_of(*status);
-            defect && defect->cause != api::obstacle_cause::disk_full && ready.ineligible.empty())
-            ready.ineligible = defect->text;
-        // R14: a standby has to write postgresql.auto.conf before its position counts.
-        for (const diagnostic& t : status->troubles) {
-            if (t.check != cause_id::disk || status->leads) continue;
-            ready.unsure = true;
-            std::string& reason = ready.abstains ? ready.ineligible : ready.cannot_vote;
-            if (reason.empty()) reason = t.text;
-        }
-        if (ready.is_primary) input.unsafe_commits = unsafe_commits_of(status);
-        input.nodes.emplace(m.id, std::move(ready));
-    }
-    return input;
-}
-
-// The core knows only the synchronous standbys that repld manages.
-forecast predict_loss(const forecast_input& input, const peer_service& peers,
-                      const node_set& lost) {
-    forecast predicted = forecast_loss(input, lost);
-    const node_status* primary = peers.status(input.current.value.leader);
-    if (predicted.verdict != loss_verdict::not_needed || primary == nullptr) return predicted;
-    std::size_t missing = 0;
-    for (const node_id id : lost) missing += primary->confirming.count(id);
-    if (missing <= primary->confirming_spare) return predicted;
-    predicted.verdict = loss_verdict::blocked;
-    predicted.obstacle = loss_obstacle::too_few_standbys;
-    predicted.downtime.reset();
-    return predicted;
 }
 
 // R58: the row predicts a failure, and an orderly stop of the same hosts ends differently.
@@ -172,7 +132,8 @@ task<api::reply<api::whatif_response>> run_whatif(const whatif_context& ctx,
     const node_status* primary =
         facts.reachable.contains(state.leader) ? ctx.peers.status(state.leader) : &own;
     for (const loss_scenario& scenario : scenarios) {
-        const forecast predicted = predict_loss(input, ctx.peers, scenario.lost);
+        const forecast predicted =
+            predict_loss(input, ctx.peers.status(state.leader), scenario.lost);
         api::whatif_row row = describe_forecast(input, scenario, predicted);
         add_side_effects(input, scenario, predicted, facts.concerns, row);
         add_orderly_outage(state, primary, scenario, row);
@@ -198,6 +159,32 @@ task<api::reply<api::whatif_response>> run_whatif(const whatif_context& ctx,
 
 }  // namespace
 
+forecast_input collect_input(const cluster_service& cluster, const peer_service& peers,
+                             const node_set& reachable) {
+    const std::optional<accepted_value>& accepted = cluster.durable().accepted;
+    REPLD_ASSERT(accepted.has_value());
+    forecast_input input{*accepted};
+    const node_status own = peers.own_status();
+    for (const member& m : input.current.value.members) {
+        const node_status* status = m.id == own.id ? &own : peers.status(m.id);
+        if (status == nullptr || (m.id != own.id && !reachable.contains(m.id))) continue;
+        readiness ready = status->ready;
+        if (const auto defect = defect_of(*status);
+            defect && defect->cause != api::obstacle_cause::disk_full && ready.ineligible.empty())
+            ready.ineligible = defect->text;
+        // R14: a standby has to write postgresql.auto.conf before its position counts.
+        for (const diagnostic& t : status->troubles) {
+            if (t.check != cause_id::disk || status->leads) continue;
+            ready.unsure = true;
+            std::string& reason = ready.abstains ? ready.ineligible : ready.cannot_vote;
+            if (reason.empty()) reason = t.text;
+        }
+        if (ready.is_primary) input.unsafe_commits = unsafe_commits_of(status);
+        input.nodes.emplace(m.id, std::move(ready));
+    }
+    return input;
+}
+
 readiness own_readiness(const cluster_service& cluster, const peer_service& peers) {
     readiness ready = cluster.core().report_readiness();
     if (cluster.state() == nullptr) return ready;
@@ -219,19 +206,22 @@ std::vector<api::whatif_row> whatif_rows(const cluster_service& cluster,
                                          const peer_service& peers) {
     if (cluster.state() == nullptr) return {};
     const forecast_input input = collect_input(cluster, peers, linked_members(peers));
+    const node_status* const primary = peers.status(input.current.value.leader);
     std::vector<api::whatif_row> rows;
     for (const loss_scenario& scenario : single_failures(input.current.value))
         rows.push_back(
-            describe_forecast(input, scenario, predict_loss(input, peers, scenario.lost)));
+            describe_forecast(input, scenario, predict_loss(input, primary, scenario.lost)));
     return rows;
 }
 
 std::map<node_id, std::string> whatif_verdicts(const cluster_service& cluster,
                                                const peer_service& peers) {
     const forecast_input input = collect_input(cluster, peers, linked_members(peers));
+    const node_status* const primary = peers.status(input.current.value.leader);
     std::map<node_id, std::string> verdicts;
     for (const member& m : input.current.value.members)
-        verdicts[m.id] = api::encode(predict_loss(input, peers, {m.id}).verdict).get<std::string>();
+        verdicts[m.id] =
+            api::encode(predict_loss(input, primary, {m.id}).verdict).get<std::string>();
     return verdicts;
 }
 

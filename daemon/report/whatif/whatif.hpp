@@ -21,6 +21,11 @@ class command_table;
 // known (null).
 [[nodiscard]] std::string unsafe_commits_of(const node_status* status);
 
+// From the last statuses of this node and the `reachable` members. Precondition: it is in a
+// cluster.
+[[nodiscard]] forecast_input collect_input(const cluster_service& cluster,
+                                           const peer_service& peers, const node_set& reachable);
+
 // These two use the last known statuses and do no I/O.
 // A row for each host, then one for each location; none outside a cluster.
 [[nodiscard]] std::vector<api::whatif_row> whatif_rows(const cluster_service& cluster,

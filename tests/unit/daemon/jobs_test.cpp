@@ -56,10 +56,10 @@ job_table jobs_of(const std::string& yaml) {
     return table;
 }
 
-const job_table jobs_of_every_node{{"HTTP listener", "njustde"}, {"host files", "njustde"},
-                                   {"listeners", "njustde"},     {"status change", "njustde"},
-                                   {"status round", "njustde"},  {"upstream login", "njustde"},
-                                   {"damage record", "njustde"}, {"damage exchange", "njustd-"}};
+const job_table jobs_of_every_node{
+    {"HTTP listener", "njustde"}, {"host files", "njustde"},      {"listeners", "njustde"},
+    {"status change", "njustde"}, {"status round", "njustde"},    {"upstream login", "njustde"},
+    {"damage record", "njustde"}, {"damage exchange", "njustd-"}, {"reservation", "njustde"}};
 
 }  // namespace
 
