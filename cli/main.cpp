@@ -8,10 +8,12 @@
 #include <cstdlib>
 #include <cstring>
 #include <exception>
+#include <filesystem>
 #include <string_view>
 
 #include <spdlog/fmt/fmt.h>
 
+#include "output/help_layout.hpp"
 #include "parser.hpp"
 
 namespace {
@@ -41,10 +43,19 @@ colours colours_for(int descriptor, bool no_colour) {
     return !refused && isatty(descriptor) == 1 ? colours::on : colours::off;
 }
 
-// 0: stdout is no terminal, or one of unknown size.
-std::size_t terminal_width() {
+// 0: it is no terminal, or one of unknown size.
+std::size_t terminal_width(int descriptor = STDOUT_FILENO) {
     winsize size{};
-    return ::ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 ? size.ws_col : 0;
+    return ::ioctl(descriptor, TIOCGWINSZ, &size) == 0 ? size.ws_col : 0;
+}
+
+// The file that a printed command has to name; empty: it finds that file by itself.
+std::string file_to_name(const std::string& named) {
+    if (named.empty()) return {};
+    std::error_code failed;
+    const std::string file = std::filesystem::absolute(named, failed).lexically_normal().string();
+    if (failed) return named;
+    return file == config_file_name("") ? "" : file;
 }
 
 exit_code run(std::vector<std::string> arguments) {
@@ -58,16 +69,21 @@ exit_code run(std::vector<std::string> arguments) {
     session s;
     s.out.stderr_colours = colours_for(STDERR_FILENO, no_colour);
     if (const auto* text = std::get_if<asked_text>(&parsed)) {
-        s.out.print(text->text);
+        // In "replctl --help | less", only stderr is the terminal.
+        const std::size_t width = terminal_width();
+        s.out.print(fit_help(text->text, width != 0 ? width : terminal_width(STDERR_FILENO)));
         return exit_code::done;
     }
     if (const auto* wrong = std::get_if<typing_error>(&parsed)) {
         s.out.format = wrong->format;
+        s.out.width = terminal_width();
+        s.out.config_file = file_to_name(wrong->named_file);
         s.out.fail(wrong->what);
         return exit_code::usage;
     }
     const auto& typed = std::get<typed_command>(parsed);
     s.config_file = config_file_name(typed.global.config_file);
+    s.out.config_file = file_to_name(typed.named_file);
     s.out.format = typed.global.format;
     s.out.verbose = typed.global.verbose;
     s.out.width = typed.global.wide ? 0 : terminal_width();

@@ -6,6 +6,8 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "commands/commands.hpp"
+#include "guesses.hpp"
+#include "output/help_layout.hpp"
 #include "output/text.hpp"
 #include "repmgr_words.hpp"
 #include "topics.hpp"
@@ -60,13 +62,43 @@ std::vector<CLI::App*> children(CLI::App& app) {
     return app.get_subcommands([](CLI::App*) { return true; });
 }
 
-error unknown_word(const std::string& prefix, const std::string& word,
+// The commands of that name in all groups, quoted.
+std::vector<std::string> commands_named(CLI::App& root, const std::string& word) {
+    std::vector<std::string> found;
+    for (CLI::App* group : children(root))
+        if (find(children(*group), word) != nullptr)
+            found.push_back(fmt::format("\"replctl {} {}\"", group->get_name(), word));
+    return found;
+}
+
+error unknown_word(CLI::App& root, const std::string& prefix, const std::string& word,
                    const std::vector<std::string>& known) {
     error e{errc::usage, fmt::format("unknown command \"{}{}\"", prefix, word), {}, {}};
-    const auto near = closest(word, known);
-    e.hint = near ? fmt::format("Perhaps you meant \"{}{}\".", prefix, *near)
-                  : fmt::format("Available commands: {}.", listed(known));
+    if (auto hint = hint_for_guess(word))
+        e.hint = std::move(*hint);
+    else if (const auto elsewhere = commands_named(root, word); !elsewhere.empty())
+        e.hint = fmt::format("Perhaps you meant {}.", fmt::join(elsewhere, " or "));
+    else if (const auto near = closest(word, known))
+        e.hint = fmt::format("Perhaps you meant \"{}{}\".", prefix, *near);
+    else
+        e.hint = fmt::format("Available commands: {}.", listed(known));
     return e;
+}
+
+// The value of -f, also if the rest of the command line is wrong. To `import` it is another tool's
+// file.
+std::string named_config_file(const std::vector<std::string>& arguments,
+                              const std::vector<std::string>& words) {
+    constexpr std::string_view attached = "--config=";
+    std::string file;
+    if (!words.empty() && words.front() == "import") return file;
+    for (std::size_t i = 0; i < arguments.size(); ++i) {
+        if (arguments[i].starts_with(attached))
+            file = arguments[i].substr(attached.size());
+        else if ((arguments[i] == "-f" || arguments[i] == "--config") && i + 1 < arguments.size())
+            file = arguments[++i];
+    }
+    return file;
 }
 
 // Group and command are looked up before CLI11 parses, because it cannot suggest the right word.
@@ -79,7 +111,7 @@ std::optional<error> check_words(CLI::App& root, const std::vector<std::string>&
                      "Try \"replctl cluster show\" or \"replctl --help\"."};
     }
     auto* group = find(groups, words[0]);
-    if (group == nullptr) return unknown_word("", words[0], names_of(groups));
+    if (group == nullptr) return unknown_word(root, "", words[0], names_of(groups));
     const auto commands = children(*group);
     if (commands.empty()) return std::nullopt;  // a command of one word
     if (words.size() < 2) {
@@ -89,7 +121,7 @@ std::optional<error> check_words(CLI::App& root, const std::vector<std::string>&
                      fmt::format("Available commands: {}.", listed(names_of(commands)))};
     }
     if (find(commands, words[1]) != nullptr) return std::nullopt;
-    return unknown_word(words[0] + " ", words[1], names_of(commands));
+    return unknown_word(root, words[0] + " ", words[1], names_of(commands));
 }
 
 std::vector<std::string> option_names(const std::vector<const CLI::App*>& apps) {
@@ -169,7 +201,9 @@ vocabulary vocabulary_of(CLI::App& root) {
 void add_global_options(CLI::App& root, global_options& global) {
     root.add_option("-f,--config", global.config_file,
                     "configuration file (default $REPLD_CONFIG, then /etc/repld/repld.yaml)")
-        ->type_name("FILE");
+        ->type_name("FILE")
+        // A printed command names the file, and may be pasted behind an alias that does too.
+        ->multi_option_policy(CLI::MultiOptionPolicy::TakeLast);
     root.add_option_function<std::string>(
             "--format", [&global](const std::string& word) { global.format = format_of(word); },
             "table, json or csv (default table)")
@@ -210,7 +244,7 @@ void describe(CLI::App& root, typed_command& typed) {
     for (const char* label : {"TEXT", "UINT", "REQUIRED"}) formatter->label(label, "");
     formatter->label("SUBCOMMAND", "COMMAND");
     formatter->label("Positionals", "Arguments");
-    formatter->column_width(24);
+    formatter->column_width(help_column);
     add_global_options(root, typed.global);
     add_cluster_commands(root, typed.run);
     add_node_commands(root, typed.run);
@@ -223,9 +257,9 @@ void describe(CLI::App& root, typed_command& typed) {
     add_setup(root, typed.run);
     root.footer(
         "Example:\n  replctl cluster show\n\n"
-        "Exit codes: 0 success, 1 usage or configuration error, 2 refused, 3 unreachable, 4 timed "
-        "out\n(the operation continues), 5 failed and rolled back, 6 failed and needs manual "
-        "action,\n25 problems found.");
+        "Exit codes: 0 success, 1 usage or configuration error, 2 refused, 3 unreachable,\n4 timed "
+        "out (the operation continues), 5 failed and rolled back,\n6 failed and needs manual "
+        "action, 25 problems found.");
 }
 
 std::variant<typed_command, asked_text, typing_error> parse(std::vector<std::string> arguments) {
@@ -242,9 +276,11 @@ std::variant<typed_command, asked_text, typing_error> parse(std::vector<std::str
             return std::find(names.begin(), names.end(), a) != names.end();
         });
     };
+    const std::string named_file = named_config_file(arguments, words);
     const bool asks = is_any_of({"--help", "-h", "--version"});
     if (!asks) {
-        if (auto wrong = check_words(root, words)) return typing_error{std::move(*wrong)};
+        if (auto wrong = check_words(root, words))
+            return typing_error{.what = std::move(*wrong), .named_file = named_file};
     }
     const CLI::App* leaf = command_of(root, words);
     try {
@@ -255,8 +291,10 @@ std::variant<typed_command, asked_text, typing_error> parse(std::vector<std::str
     } catch (const CLI::CallForVersion& e) {
         return asked_text{std::string(e.what()) + "\n"};
     } catch (const CLI::ParseError& e) {
-        return typing_error{explain(e, root, leaf), typed.global.format};
+        return typing_error{explain(e, root, leaf), typed.global.format, named_file};
     }
+    if (leaf == nullptr || leaf->get_parent()->get_name() != "import")
+        typed.named_file = typed.global.config_file;
     return typed;
 }
 

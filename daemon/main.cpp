@@ -296,12 +296,13 @@ int main(int argc, char** argv) {
     CLI::App app{"repld: automatic failover for PostgreSQL"};
     std::string file;
     app.add_option("--config,-f", file,
-                   "configuration file (default: $REPLD_CONFIG, then /etc/repld/repld.yaml); or a "
-                   "directory with one *.yaml file per cluster to witness");
+                   "configuration file (default: $REPLD_CONFIG, then\n/etc/repld/repld.yaml); or a "
+                   "directory with one\n*.yaml file per cluster to witness");
     pid_t reloaded = 0;
-    app.add_option("--reload", reloaded,
-                   "make the running repld with this process id reload its configuration; fails if "
-                   "the file is invalid")
+    app.add_option(
+           "--reload", reloaded,
+           "make the running repld with this process id\nreload its configuration; fails if "
+           "the file is\ninvalid")
         ->type_name("PID")
         ->check(CLI::PositiveNumber)
         ->excludes("--config");

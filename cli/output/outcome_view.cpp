@@ -60,7 +60,7 @@ void show_outcome(const session& s, const json& result) {
         }
         case output_format::as_table: break;
     }
-    s.out.print(text_of(result, "text") + "\n");
+    s.out.print(s.out.in_context(text_of(result, "text")) + "\n");
     for (const auto& step : array_of(result, "steps")) s.out.print("  - " + text_of(step) + "\n");
 }
 

@@ -77,11 +77,11 @@ class Host:
         """The full command line that runs `command` on this host."""
         return [*self.lab.network.enter(self.name), *(sandbox.unprivileged() if unprivileged else []), *command]
 
-    def run(self, *command, limit=60, check=True, unprivileged=True):
+    def run(self, *command, limit=60, check=True, unprivileged=True, environment=None):
         """Runs a command on this host as the servers' OS user; raises when it fails, unless check=False."""
         begin = time.monotonic()
         done = subprocess.run(self.words(command, unprivileged), cwd=self.dir, capture_output=True, text=True, timeout=limit,
-                              stdin=subprocess.DEVNULL, env=self.environment())
+                              stdin=subprocess.DEVNULL, env={**self.environment(), **(environment or {})})
         outcome = Outcome(done.returncode, done.stdout, done.stderr, time.monotonic() - begin)
         if check and outcome.code != 0:
             raise RuntimeError(f"{self.name}: {' '.join(command)}: exit code {outcome.code}\n"
@@ -89,9 +89,9 @@ class Host:
         return outcome
 
     def replctl(self, *command, limit=60, check=True, form=None):
-        """`form` is the output format; Outcome.json reads "json"."""
-        flags = ["--config", self.config] + (["--format", form] if form else [])
-        return self.run(self.binary("replctl"), *flags, *command, limit=limit, check=check)
+        """`form` is the output format; Outcome.json reads "json". Without --config, printed commands name no file, and run on any host."""
+        flags = ["--format", form] if form else []
+        return self.run(self.binary("replctl"), *flags, *command, limit=limit, check=check, environment={"REPLD_CONFIG": self.config})
 
     def binary(self, name):
         return os.path.join(self.programs, name) if self.programs else self.lab.binary(name)

@@ -40,7 +40,7 @@ void show_created(const session& s, const api::create_response& created, bool dr
     if (!created.pg_hba.empty())
         text += "\nOther hosts need these lines in pg_hba.conf; \"replctl setup\" adds them:\n";
     for (const auto& line : created.pg_hba) text += fmt::format("  {}\n", printable(line));
-    if (!dry_run) text += "\nTo add a node, run: replctl cluster token\n";
+    if (!dry_run) text += s.out.in_context("\nTo add a node, run: replctl cluster token\n");
     s.out.print(text);
 }
 

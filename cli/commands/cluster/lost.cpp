@@ -227,7 +227,7 @@ void print_summaries(const session& s, const std::vector<lost_incident>& inciden
                         ? "No lost transactions were found, but the list may be incomplete.\n"
                         : "The list may be incomplete.\n");
     if (list.open.empty()) return;
-    s.out.print("Open until you run \"replctl cluster lost --acknowledge\":\n");
+    s.out.print_wrapped("Open until you run \"replctl cluster lost --acknowledge\":\n");
     for (const std::string& loss : list.open) s.out.print(fmt::format("  {}\n", printable(loss)));
 }
 

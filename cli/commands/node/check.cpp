@@ -57,8 +57,9 @@ void print_checks(const session& s, const std::vector<api::node_check>& checks) 
         const tint shade = c.is == api::check_level::ok        ? tint::good
                            : c.is == api::check_level::warning ? tint::doubtful
                                                                : tint::bad;
-        std::vector<cell> row{
-            printable(c.check.name()), {api::name_of(c.is), shade}, printable(c.text)};
+        std::vector<cell> row{printable(c.check.name()),
+                              {api::name_of(c.is), shade},
+                              csv ? printable(c.text) : s.out.in_context(printable(c.text))};
         if (csv) row.emplace_back(printable(c.perfdata));
         rows.add(std::move(row));
     }
