@@ -422,8 +422,10 @@ void commit_rules::change_rule(const commit_rule& rule) {
     const cluster_state& agreed = *rounds_.committed();
     if (rule.needed < std::max(in_effect_ ? in_effect_->needed : 0, least_needed(agreed)))
         announce_degradation(rule);
+    const bool blocks = rule.hold || (rule.needed > 0 && rule.standbys.empty());
     out_.say(severity::info, "synchronous_change",
-             fmt::format("commits wait for {}", describe(rule, agreed)));
+             fmt::format("commits {} {}", blocks ? "wait for" : "are confirmed by",
+                         describe(rule, agreed)));
     begin_change(rule);
 }
 
@@ -439,8 +441,9 @@ void commit_rules::announce_degradation(const commit_rule& rule) {
         rule.needed == 0
             ? std::string("no synchronous standby is available; commits are asynchronous "
                           "and automatic failover is disabled until one returns")
-            : fmt::format("only {} of {} synchronous standbys are available; commits wait for {}",
-                          rule.needed, wanted, describe(rule, agreed)));
+            : fmt::format(
+                  "only {} of {} synchronous standbys are available; commits are confirmed by {}",
+                  rule.needed, wanted, describe(rule, agreed)));
 }
 
 void commit_rules::take_step(const sync_step& step, const sync_target& target) {
@@ -464,12 +467,12 @@ void commit_rules::take_step(const sync_step& step, const sync_target& target) {
     if (local && !local_told_ && !degraded_to_)
         out_.say(severity::warning, "synchronous_degraded",
                  fmt::format("no synchronous standby is available outside location \"{}\"; commits "
-                             "wait for {}, and losing that location could lose them",
+                             "are confirmed by {}, and losing that location could lose them",
                              next.find(config_.id)->location,
                              describe(matching_rule(*next.sync, config_.id), next)));
     if (!fewer && !local)
         out_.say(severity::notice, "synchronous",
-                 fmt::format("synchronous replication is active: commits wait for {}",
+                 fmt::format("synchronous replication is active: commits are confirmed by {}",
                              describe(matching_rule(*next.sync, config_.id, target.needed), next)));
     local_told_ = local;
     rounds_.propose(std::move(next), {});

@@ -15,11 +15,11 @@ expect lost 0
    2.000s  world n2 is cut off from everybody
    2.515s  n1    failover needs both n1 and n2 to respond
    2.517s  n1    no synchronous standby is available; commits are asynchronous and automatic failover is disabled until one returns
-   2.517s  n1    commits wait for no standby
+   2.517s  n1    commits are confirmed by no standby
    3.297s  n2    not promoting this node yet: no majority (1 of 3 voters agree)
    5.498s  n1    failover needs both n1 and n2 to respond
-   5.500s  n1    commits wait for n2
-   5.825s  n1    synchronous replication is active: commits wait for n2
+   5.500s  n1    commits are confirmed by n2
+   5.825s  n1    synchronous replication is active: commits are confirmed by n2
    8.000s  world n1 is cut off from everybody
    8.505s  n1    failover needs both n1 and n2 to respond
    8.609s  n1    fencing the primary: the lease could not be renewed; no response from "n2", "n3"
@@ -33,15 +33,15 @@ expect lost 0
    8.962s  n2    this node is now the primary on timeline 2, which begins at 0/30D59B7
    8.963s  n2    failover needs both n1 and n2 to respond
    8.967s  n2    no synchronous standby is available; commits are asynchronous and automatic failover is disabled until one returns
-   8.967s  n2    commits wait for no standby
+   8.967s  n2    commits are confirmed by no standby
    8.970s  n2    archives 00000002.history
    9.394s  n1    not promoting this node yet: no majority (1 of 3 voters agree)
   12.228s  n1    rejoining this node: its WAL (0/30E06C4 on timeline 1) has diverged from the cluster at 0/30D59B7 on timeline 1
   12.574s  n1    throws away its WAL from 0/30E06C4 on timeline 1, is now at 0/313314D on timeline 2
   12.667s  n1    was rewound
   12.814s  n2    failover needs both n1 and n2 to respond
-  12.817s  n2    commits wait for n1
+  12.817s  n2    commits are confirmed by n1
   13.000s  world all faults end
-  13.168s  n2    synchronous replication is active: commits wait for n1
+  13.168s  n2    synchronous replication is active: commits are confirmed by n1
   14.700s  world healed
 healed; elections 1, promotions 1, acknowledged writes lost 0
