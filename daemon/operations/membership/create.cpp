@@ -384,6 +384,25 @@ task<result<void>> may_create_cluster(const node_services& ctx, std::string name
     co_return result<void>();
 }
 
+// Nothing if the data directory has one, or cannot be examined in time.
+task<std::optional<error>> why_no_database(const create_context& ctx) {
+    const config::postgres_section own = *ctx.host.config.postgres;
+    std::function<result<bool>()> look = [file = own.data_directory / "PG_VERSION"] {
+        std::error_code failed;
+        return result<bool>(std::filesystem::exists(file, failed) || failed);
+    };
+    const auto exists = co_await ctx.host.disk.run(std::move(look), ask_limit);
+    if (exists.value_or(true)) co_return std::nullopt;
+    co_return error{
+        errc::refused, "there is no PostgreSQL server on this host",
+        fmt::format("The data directory \"{}\" has not been initialized.",
+                    own.data_directory.string()),
+        fmt::format("Run \"{} --data-checksums -D {}\" as PostgreSQL's user (on Debian, "
+                    "pg_createcluster), start the server, and try again. To add this host to an "
+                    "existing cluster, run \"replctl node join ADDRESS\" instead.",
+                    (own.bin_directory / "initdb").string(), own.data_directory.string())};
+}
+
 task<create_reply> found_cluster(const create_context& ctx, api::create_request request) {
     auto settings = first_settings(request, false);
     if (!settings) co_return settings.error();
@@ -413,6 +432,10 @@ task<create_reply> found_cluster(const create_context& ctx, api::create_request 
     if (marked && request.dry_run && seen.in_recovery) {
         response.steps = {"remove the old cluster's marker file", "promote PostgreSQL"};
         co_return create_reply(std::move(response), std::move(notices));
+    }
+    if (!seen.core.position) {
+        const auto missing = co_await why_no_database(ctx);
+        if (missing) co_return *missing;
     }
     if (const auto why = why_no_cluster_on(seen, ctx.host.config.postgres->data_directory))
         co_return *why;
