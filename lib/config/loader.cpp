@@ -140,6 +140,8 @@ error unreadable(const std::string& file, int code) {
         "",
         code == ENOENT
             ? "Specify the file with --config or REPLD_CONFIG, or create it with \"replctl setup\"."
+        : code == EACCES
+            ? "Root and the user that runs repld must be able to read it; others use sudo."
             : ""};
 }
 

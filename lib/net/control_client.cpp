@@ -78,7 +78,7 @@ task<result<json>> call_control_async(asio::any_io_executor executor, std::strin
         failed.detail = code.message();
         if (code == boost::system::errc::permission_denied) {
             failed.code = errc::refused;
-            failed.hint = "Run replctl as the user that runs repld.";
+            failed.hint = "Run replctl with sudo, or as the user that runs repld.";
         }
         co_return failed;
     }

@@ -1,6 +1,8 @@
 // `replctl cluster explain`: which node is the primary and why, or what prevents an election.
 #include <spdlog/fmt/fmt.h>
 
+#include <algorithm>
+
 #include "api/failover.hpp"
 #include "commands/cluster/show.hpp"
 #include "commands/commands.hpp"
@@ -11,7 +13,6 @@ namespace {
 
 // The daemon applies a shorter limit to each node.
 constexpr duration explain_limit = std::chrono::seconds(15);
-constexpr std::size_t decisions_shown = 3;
 
 std::string indented(const std::vector<std::string>& sentences) {
     std::string text;
@@ -19,41 +20,75 @@ std::string indented(const std::vector<std::string>& sentences) {
     return text;
 }
 
-std::string decision_text(const api::decision& decision, bool verbose) {
-    if (!verbose || decision.evidence.empty()) return printable(decision.text);
+std::string decision_text(const api::decision& decision) {
+    if (decision.evidence.empty()) return printable(decision.text);
     return fmt::format("{} ({})", printable(decision.text), printable(decision.evidence));
 }
 
-// Entries without an event name are protocol steps, which only --verbose shows.
-std::string recent_events(const api::node_explanation& node, bool verbose, bool has_summary) {
+std::string recent_events(const api::node_explanation& node, bool has_summary) {
     std::string text;
-    std::size_t shown = 0;
     for (const api::decision& decision : node.decisions) {
         if (has_summary && decision.event == "failover_summary") continue;
-        if (!verbose && (decision.event.empty() || shown == decisions_shown)) continue;
-        if (shown++ == 0) text += "  Recent events:\n";
+        if (text.empty()) text = "  Recent events:\n";
         text += fmt::format("    {} ago: {}\n", seconds_text(decision.age_seconds),
-                            decision_text(decision, verbose));
+                            decision_text(decision));
     }
     return text;
 }
 
+// `part`: the explanation of the cluster, of a node or of a failover.
+std::vector<std::string> sentences_of(const auto& part, bool verbose) {
+    std::vector<std::string> shown = part.sentences;
+    std::erase_if(shown, [&](const std::string& line) {
+        return !verbose && std::ranges::count(part.routine, line) > 0;
+    });
+    return shown;
+}
+
+// What the text above the nodes' sections says about that node.
+std::string said_about(const api::explain_response& explained, const std::string& name) {
+    std::string said;
+    for (const std::string& line : sentences_of(explained, false))
+        if (line.find('"' + name + '"') != std::string::npos) said += line + "\n";
+    for (const diagnostic& problem : explained.problems)
+        if (problem.node == name && problem.caused_by.empty())
+            said += fmt::format("{}.\n{}\n{}\n", problem.text, problem.detail, problem.hint);
+    return said;
+}
+
+// A sentence such as "Problem: X." counts as said if X was.
+bool is_said(std::string_view sentence, const std::string& said) {
+    if (const std::size_t label = sentence.find(": "); label != std::string_view::npos)
+        sentence.remove_prefix(label + 2);
+    return said.find(sentence) != std::string::npos;
+}
+
+std::string node_section(const api::explain_response& explained, const api::node_explanation& node,
+                         bool verbose) {
+    std::vector<std::string> lines = sentences_of(node, verbose);
+    const std::string said = said_about(explained, node.name);
+    std::erase_if(lines, [&](const std::string& line) { return !verbose && is_said(line, said); });
+    if (lines.empty() && !verbose) return {};
+    std::string text =
+        fmt::format("\n{} (id {})\n{}", printable(node.name), node.id, indented(lines));
+    if (verbose)
+        text += indented(node.details) + recent_events(node, explained.last_failover.has_value());
+    return text;
+}
+
 void show_text(const session& s, const api::explain_response& explained) {
+    const bool verbose = s.out.verbose;
     std::string text = fmt::format("Cluster {}, as seen by {}\n", printable(explained.cluster),
                                    printable(explained.source));
-    text += indented(explained.sentences);
-    if (!explained.problems.empty()) text += "\n";
-    for (const diagnostic& problem : explained.problems)
-        text += diagnostic_text(problem, s.out.stdout_colours);
+    text += indented(sentences_of(explained, verbose));
+    if (!explained.problems.empty())
+        text += "\n" + diagnostics_text(explained.problems, s.out.stdout_colours);
     if (const auto& failover = explained.last_failover)
         text += fmt::format("\nLast failover, {} ago\n{}", seconds_text(failover->age_seconds),
-                            indented(failover->sentences));
-    for (const api::node_explanation& node : explained.nodes) {
-        text += fmt::format("\n{} (id {})\n", printable(node.name), node.id);
-        text += indented(node.sentences);
-        if (s.out.verbose) text += indented(node.details);
-        text += recent_events(node, s.out.verbose, explained.last_failover.has_value());
-    }
+                            indented(sentences_of(*failover, verbose)));
+    for (const api::node_explanation& node : explained.nodes)
+        text += node_section(explained, node, verbose);
+    if (!verbose) text += "\n--verbose adds each node's state and recent events.\n";
     s.out.print_wrapped(text);
 }
 
@@ -69,7 +104,7 @@ void show_explained_csv(const session& s, const api::explain_response& explained
         const std::string name = printable(node.name);
         for (const auto& line : node.sentences) rows.add({name, "", printable(line)});
         for (const api::decision& decision : node.decisions)
-            rows.add({name, text_of(json(decision.age_seconds)), decision_text(decision, true)});
+            rows.add({name, text_of(json(decision.age_seconds)), decision_text(decision)});
     }
     s.out.print(rows);
 }

@@ -1,8 +1,12 @@
 #include "commands/cluster/show.hpp"
 
 #include <spdlog/fmt/ranges.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <cctype>
+#include <cerrno>
+#include <set>
 
 #include "logging/redact.hpp"
 #include "output/text.hpp"
@@ -51,16 +55,22 @@ std::string lag_of(const member_report& node) {
     return text;
 }
 
+cell notes_of(const member_report& node) {
+    if (node.pending_restart.empty()) return std::string(node.synchronous ? "sync" : "");
+    return {node.synchronous ? "sync, pending restart" : "pending restart", tint::doubtful};
+}
+
+// Scripts read this table by position: new columns go to its end, and nothing goes above it.
 table node_table(const api::cluster_report& report) {
     table rows({"ID", "Name", "Role", "Status", "Upstream", "Location", "Priority", "Timeline",
-                "Lag", "Connection string"});
-    rows.may_drop({"Connection string", "ID", "Priority", "Location"});
+                "Lag", "Connection string", "Notes"});
+    rows.may_drop({"Connection string", "ID", "Priority", "Location", "Timeline"});
     for (const member_report& node : report.nodes) {
         rows.add({node.id != 0 ? fmt::to_string(node.id) : "", node.name,
                   node.former_primary ? "former primary" : to_string(node.role),
                   status_of(node, report.leader), upstream_of(node), node.location,
                   text_of(api::encode(node.priority)), text_of(api::encode(node.timeline)),
-                  lag_of(node), logging::redact(node.conninfo.value_or(""))});
+                  lag_of(node), logging::redact(node.conninfo.value_or("")), notes_of(node)});
     }
     return rows;
 }
@@ -109,13 +119,28 @@ std::string quorum_line(const api::cluster_report& report, colours use) {
 std::string synchronous_line(const api::cluster_report& report) {
     if (!report.synchronous) return {};
     const api::synchronous_report& mode = *report.synchronous;
+    if (mode.required == 0 &&
+        std::ranges::count(report.warnings, reported_cause(cause_id::synchronous),
+                           &diagnostic::check) > 0)
+        return {};
+    const std::string names = fmt::to_string(fmt::join(mode.standbys, ", "));
     const std::string rule =
         mode.own_list        ? "the server's own list is in force; no standby counts as a holder"
         : mode.required == 0 ? "no synchronous standby"
-                             : fmt::format("commits wait for {} of {}", mode.required,
-                                           fmt::join(mode.standbys, ", "));
+        : mode.required == mode.standbys.size() ? fmt::format("{} must confirm each commit", names)
+        : names.empty()                         ? "a standby must confirm each commit"
+                        : fmt::format("{} of {} must confirm each commit", mode.required, names);
     return fmt::format("Synchronous: {} (synchronous {}, strict {})\n", rule, mode.wanted,
                        mode.strict ? "on" : "off");
+}
+
+std::string restart_line(const api::cluster_report& report) {
+    std::set<std::string> names;
+    for (const member_report& node : report.nodes)
+        names.insert(node.pending_restart.begin(), node.pending_restart.end());
+    if (names.empty()) return {};
+    return fmt::format("Pending restart: {}; run \"replctl cluster restart --pending\"\n",
+                       fmt::join(names, ", "));
 }
 
 std::string age_line(const api::cluster_report& report) {
@@ -148,13 +173,12 @@ void show_table(const session& s, const api::cluster_report& report) {
                     [](const auto& warning) { return warning.check != cause_id::repld_versions; });
     for (const member_report& node : report.nodes)
         if (!node.reason.empty() && (node.streaming == true || !explained))
-            s.out.print(fmt::format("{}: {}\n", node.name, node.reason));
-    for (const diagnostic& warning : report.warnings)
-        s.out.print_wrapped(diagnostic_text(warning, use));
+            s.out.print_wrapped(fmt::format("{}: {}\n", node.name, node.reason));
+    s.out.print_wrapped(diagnostics_text(report.warnings, use));
     if (!report.warnings.empty()) s.out.print("\n");
-    s.out.print(quorum_line(report, use));
-    s.out.print(synchronous_line(report));
-    s.out.print(age_line(report));
+    if (report.cluster) s.out.print(fmt::format("Cluster: {}\n", *report.cluster));
+    s.out.print_wrapped(quorum_line(report, use) + synchronous_line(report) + restart_line(report) +
+                        age_line(report));
     for (const std::string& operation : operation_texts(report))
         s.out.print(fmt::format("Operation: {}\n", operation));
     if (report.paused)
@@ -185,8 +209,6 @@ result<response> ask_others(const session& s, const host_settings& host, const r
     return answer;
 }
 
-}  // namespace
-
 std::string diagnostic_text(const diagnostic& found, colours use) {
     std::string text = fmt::format("{} {}\n",
                                    found.severity == severity_level::notice
@@ -195,6 +217,34 @@ std::string diagnostic_text(const diagnostic& found, colours use) {
                                    printable(found.text));
     if (!found.detail.empty()) text += fmt::format("  DETAIL: {}\n", printable(found.detail));
     if (!found.hint.empty()) text += fmt::format("  HINT: {}\n", printable(found.hint));
+    return text;
+}
+
+// Its text as a sentence, without the leading 'node "n1": '.
+std::string as_consequence(const diagnostic& effect) {
+    const std::string subject = fmt::format("node \"{}\": ", effect.node.value_or(""));
+    std::string text = effect.text.substr(effect.text.starts_with(subject) ? subject.size() : 0);
+    if (!text.empty())
+        text.front() = static_cast<char>(std::toupper(static_cast<unsigned char>(text.front())));
+    return text + ".";
+}
+
+}  // namespace
+
+std::string diagnostics_text(std::vector<diagnostic> all, colours use) {
+    for (auto effect = all.begin(); effect != all.end();) {
+        const auto cause = std::ranges::find_if(all, [&](const diagnostic& each) {
+            return each.node == effect->caused_by && each.caused_by.empty() && each.is_problem();
+        });
+        if (effect->caused_by.empty() || cause == all.end()) {
+            ++effect;
+            continue;
+        }
+        cause->detail += (cause->detail.empty() ? "" : " ") + as_consequence(*effect);
+        effect = all.erase(effect);
+    }
+    std::string text;
+    for (const diagnostic& each : all) text += diagnostic_text(each, use);
     return text;
 }
 
@@ -226,6 +276,12 @@ exit_code run_cluster_show(session& s) {
     }
     s.out.explain(fmt::format("asking the daemon at {}", host->control_socket));
     auto answer = ask_local(*host, question, {local_limit}, {});
+    // A user who is locked out of the socket cannot ask the other members either.
+    if (!answer && answer.error().code == errc::refused &&
+        ::access(host->members_file.c_str(), R_OK) != 0 && errno == EACCES) {
+        s.out.fail(answer.error());
+        return exit_code::unreachable;
+    }
     if (!answer) answer = ask_others(s, *host, question, answer.error());
     if (!answer) {
         s.out.fail(answer.error());

@@ -15,7 +15,7 @@ void show_cluster(const session& s, const json& result);
 // The answer without passwords: people write the conninfo, and may put one there.
 [[nodiscard]] json without_passwords(json result);
 
-// With its detail and hint.
-[[nodiscard]] std::string diagnostic_text(const diagnostic& found, colours use);
+// Each with its detail and hint. One that follows from another is a sentence of that one's detail.
+[[nodiscard]] std::string diagnostics_text(std::vector<diagnostic> all, colours use);
 
 }  // namespace repld::cli

@@ -2,6 +2,8 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include <algorithm>
+
 #include "api/names.hpp"
 #include "api/status.hpp"
 #include "core/quorum.hpp"
@@ -29,6 +31,31 @@ using sentence_list = std::vector<std::string>;
 constexpr duration disks_limit = std::chrono::milliseconds(300);
 constexpr std::size_t decisions_max = 8;
 
+// The sentences of an explanation, and those of them that are shown only with --verbose.
+struct explanation_text {
+    sentence_list all{};
+    sentence_list routine{};
+
+    void add(std::string sentence, bool is_routine = false) {
+        if (is_routine) routine.push_back(sentence);
+        all.push_back(std::move(sentence));
+    }
+};
+
+// A hint that is written for other reports may refer to this one. Removes that sentence or clause.
+std::string without_referral(std::string text) {
+    constexpr std::string_view referral = "\"replctl cluster explain\"";
+    for (std::size_t at = 0; (at = text.find(referral)) != std::string::npos;) {
+        std::size_t begin = 0;
+        for (const char* boundary : {". ", "; "})
+            if (const std::size_t found = text.rfind(boundary, at); found != std::string::npos)
+                begin = std::max(begin, found);
+        const std::size_t end = std::min(text.find('.', at), text.size());
+        text.erase(begin, begin == 0 ? end + 2 : end - begin);
+    }
+    return text;
+}
+
 std::string span(duration d) {
     if (d < std::chrono::seconds(1)) return "less than a second";
     return describe_duration(std::chrono::floor<std::chrono::seconds>(d));
@@ -55,19 +82,23 @@ std::string explain_server_state(const cluster_service& cluster, const server_se
 }
 
 void explain_server(const cluster_service& cluster, const server_service& server,
-                    sentence_list& lines) {
+                    explanation_text& lines) {
     const server_observation& seen = server.last().core;
+    // Without a primary no standby streams.
+    const bool serves = seen.state == server_state::standby
+                            ? seen.streaming || cluster.leader() == 0
+                            : seen.state == server_state::primary && cluster.leads();
     if (std::string state = explain_server_state(cluster, server); !state.empty())
-        lines.push_back(std::move(state));
-    if (!seen.reason.empty()) lines.push_back(fmt::format("Problem: {}.", seen.reason));
+        lines.add(std::move(state),
+                  serves && server.doing().empty() && server.last().replaying.empty());
+    if (!seen.reason.empty()) lines.add(fmt::format("Problem: {}.", seen.reason));
     if (server.last().replay_paused && seen.reason.empty())
-        lines.push_back(
-            fmt::format(R"(WAL replay is paused. Run "replctl standby replay resume" on {}.)",
-                        cluster.quoted_name(cluster.id())));
+        lines.add(fmt::format(R"(WAL replay is paused. Run "replctl standby replay resume" on {}.)",
+                              cluster.quoted_name(cluster.id())));
     if (seen.position)
-        lines.push_back(fmt::format("WAL ends at {}.", to_string(*seen.position)));
+        lines.add(fmt::format("WAL ends at {}.", to_string(*seen.position)), true);
     else if (!seen.position_unknown.empty() && seen.position_unknown != seen.reason)
-        lines.push_back(fmt::format("The WAL position is unknown: {}.", seen.position_unknown));
+        lines.add(fmt::format("The WAL position is unknown: {}.", seen.position_unknown));
 }
 
 std::string list_obstacles(const api::obstacles& all) {
@@ -76,25 +107,34 @@ std::string list_obstacles(const api::obstacles& all) {
     return text;
 }
 
-sentence_list explain_role(const cluster_service& cluster, const event_history& history,
-                           const node_status& own) {
+// explain_modes() names these once for all nodes.
+bool is_cluster_mode(const api::obstacle& each) {
+    return each.cause == api::obstacle_cause::paused || each.cause == api::obstacle_cause::manual;
+}
+
+void explain_role(const cluster_service& cluster, const event_history& history,
+                  const node_status& own, explanation_text& lines) {
     const node_view view = cluster.view();
     if (!cluster.leads() && view.leader != 0)
-        return {fmt::format("Follows {}.", cluster.quoted_name(view.leader))};
+        return lines.add(fmt::format("Follows {}.", cluster.quoted_name(view.leader)), true);
     // That finding has the error already.
     if (!cluster.leads() &&
         std::ranges::count(own.troubles, reported_cause(cause_id::start), &diagnostic::check) > 0)
-        return {"Follows no node."};
-    if (!cluster.leads()) return {fmt::format("Follows no node: {}.", view.state)};
-    sentence_list lines{fmt::format(
-        "Has held the lease for {}; {} of {} voters respond, and the lease is valid for another "
-        "{}.",
-        span(view.leading_for), view.reached, view.voters, describe_duration(view.lease_left))};
+        return lines.add("Follows no node.", true);
+    if (!cluster.leads()) return lines.add(fmt::format("Follows no node: {}.", view.state));
+    lines.add(fmt::format("Has held the lease for {}; {} of {} voters respond, and the lease is "
+                          "valid for another {}.",
+                          span(view.leading_for), view.reached, view.voters,
+                          describe_duration(view.lease_left)),
+              true);
+    // The first of these says why it is the primary, unless the summary of a failover does.
+    const std::optional<election_record>& won = cluster.core().last_election();
+    bool explained = won && is_failover(*won, cluster.id());
     for (const char* name : {"cluster_created", "took_over", "elected", "promoted"})
         if (const auto it = history.reign().find(name); it != history.reign().end())
-            lines.push_back(fmt::format("{} ago: {}.", span(platform::boot_now() - it->second.at),
-                                        it->second.what.text));
-    return lines;
+            lines.add(fmt::format("{} ago: {}.", span(platform::boot_now() - it->second.at),
+                                  it->second.what.text),
+                      std::exchange(explained, true));
 }
 
 // The election protocol, for --verbose.
@@ -158,24 +198,29 @@ task<api::node_explanation> explain_own_node(const explain_context& ctx) {
     const node_status own = ctx.peers.own_status();
     const api::obstacles commits = own.commits.value_or(api::obstacles());
     const std::string takeover = list_obstacles(own.takeover.value_or(api::obstacles()));
-    sentence_list lines = explain_role(cluster, ctx.events.history, own);
+    explanation_text lines;
+    explain_role(cluster, ctx.events.history, own, lines);
     if (ctx.server != nullptr) {
         explain_server(cluster, *ctx.server, lines);
-        lines.insert(lines.end(), disks.begin(), disks.end());
+        for (const std::string& sentence : disks) lines.add(sentence);
         if (const node_id chosen = wished_upstream(state, cluster.id());
             chosen != 0 && !cluster.leads())
-            lines.push_back(
+            lines.add(
                 view.upstream_reason.empty()
                     ? fmt::format("The configured upstream is {}.", cluster.quoted_name(chosen))
                     : fmt::format("The configured upstream is {}; {}.", cluster.quoted_name(chosen),
-                                  view.upstream_reason));
+                                  view.upstream_reason),
+                view.upstream_reason.empty());
         if (!takeover.empty())
-            lines.push_back(fmt::format("Not eligible for automatic promotion: {}.", takeover));
+            lines.add(fmt::format("Not eligible for automatic promotion: {}.", takeover),
+                      std::ranges::all_of(*own.takeover, is_cluster_mode));
     }
+    // Reaching the limit is an obstacle of its own.
     if (view.failovers_lately > 0)
-        lines.push_back(fmt::format("Failovers in the last {}: {}.",
-                                    describe_duration(state.settings.failover_limit.window),
-                                    view.failovers_lately));
+        lines.add(fmt::format("Failovers in the last {}: {}.",
+                              describe_duration(state.settings.failover_limit.window),
+                              view.failovers_lately),
+                  true);
     std::vector<api::decision> decisions;
     const auto& history = ctx.events.history.decisions();
     std::set<std::string> failures;  // of one that keeps recurring, the latest is enough
@@ -185,14 +230,14 @@ task<api::node_explanation> explain_own_node(const explain_context& ctx) {
             decisions.push_back({seconds(platform::boot_now() - it->at), it->what.name,
                                  it->what.text, evidence_text(it->what)});
     for (const api::obstacle& each : commits)
-        if (each.check != cause_id::lease && !each.hint.empty()) lines.push_back(each.hint);
+        if (each.check != cause_id::lease && !each.hint.empty()) lines.add(each.hint);
     const bool writable = view.writable && std::ranges::all_of(commits, &api::obstacle::partial);
     const auto defect = own.leads ? std::nullopt : defect_of(own);
     std::vector<node_id> awaited(view.awaited.begin(), view.awaited.end());
     co_return api::node_explanation{
         .name = ctx.host.config.node.name,
         .id = cluster.id(),
-        .sentences = std::move(lines),
+        .sentences = std::move(lines.all),
         .decisions = std::move(decisions),
         .reachable = true,
         .leads = cluster.leads(),
@@ -201,7 +246,8 @@ task<api::node_explanation> explain_own_node(const explain_context& ctx) {
         .why_not_candidate = defect ? defect->text : view.why_not_candidate,
         .why_not_writable = list_obstacles(commits),
         .details = explain_protocol(cluster, ctx.events.history),
-        .election_awaits = std::move(awaited)};
+        .election_awaits = std::move(awaited),
+        .routine = std::move(lines.routine)};
 }
 
 api::node_explanation explain_silent_node(const peer_service& peers, const member& m) {
@@ -209,6 +255,8 @@ api::node_explanation explain_silent_node(const peer_service& peers, const membe
     for (const auto& link : peers.links())
         if (link.peer == m.id && !link.last_failure.empty())
             why = fmt::format("Unreachable: {}.", link.last_failure);
+    if (const node_status* last = peers.status(m.id); last != nullptr && last->shutting_down)
+        why = "Unreachable: its host announced a planned shutdown.";
     return {m.name, m.id, {why}};
 }
 
@@ -223,45 +271,46 @@ std::string explain_leader(const api::node_explanation& leader) {
 
 // `state`: the newest value, which this node may have missed. `nodes`: all that answered, this one
 // included.
-sentence_list explain_quorum(const explain_context& ctx, const cluster_state& state,
-                             const std::map<node_id, api::node_explanation>& nodes) {
-    sentence_list lines;
+explanation_text explain_quorum(const explain_context& ctx, const cluster_state& state,
+                                const std::map<node_id, api::node_explanation>& nodes) {
+    explanation_text lines;
     node_id leader = 0;
     for (const auto& [id, one] : nodes)
         if (one.leads) leader = id;
     if (leader != 0) {
-        lines.push_back(explain_leader(nodes.at(leader)));
+        lines.add(explain_leader(nodes.at(leader)));
         for (const auto& [id, one] : nodes)
             if (const node_status* status = ctx.peers.status(id);
                 id != leader && id != ctx.cluster.id() && status != nullptr && status->leader == 0)
-                lines.push_back(fmt::format(
+                lines.add(fmt::format(
                     R"({} does not hear from the primary. Run "replctl doctor" to test the links.)",
                     ctx.cluster.quoted_name(id)));
     } else {
-        lines.emplace_back("There is no primary among the reachable nodes.");
+        lines.add("There is no primary among the reachable nodes.");
         for (const auto& [id, one] : nodes)
             if (!one.why_not_candidate.empty())
-                lines.push_back(fmt::format("{} is not a candidate: {}.",
-                                            ctx.cluster.quoted_name(id), one.why_not_candidate));
+                lines.add(fmt::format("{} is not a candidate: {}.", ctx.cluster.quoted_name(id),
+                                      one.why_not_candidate));
     }
     std::size_t reached = 0;
     for (const node_id id : state.voters) reached += nodes.count(id);
     const std::size_t needed = majority_of(state.voters.size());
-    lines.push_back(fmt::format("{} of {} voters are reachable; a majority is {}.", reached,
-                                state.voters.size(), needed));
+    lines.add(fmt::format("{} of {} voters are reachable; a majority is {}.", reached,
+                          state.voters.size(), needed),
+              true);
     node_set silent;
     for (const member& m : state.members)
         if (!nodes.contains(m.id)) silent.insert(m.id);
     if (!silent.empty())
-        lines.push_back(fmt::format("Unreachable: {}.", quoted_names(state, silent)));
+        lines.add(fmt::format("Unreachable: {}.", quoted_names(state, silent)), true);
     for (const member& m : state.members)
         if (leader == 0 && !state.is_voter(m.id))
-            lines.push_back(fmt::format("{} has no vote.", quoted_name(&state, m.id)));
+            lines.add(fmt::format("{} has no vote.", quoted_name(&state, m.id)));
     if (const auto moved = ctx.addresses.unrecorded_address())
-        lines.push_back(fmt::format("{}. {}", moved->text, moved->hint));
+        lines.add(fmt::format("{}. {}", moved->text, moved->hint));
     if (leader == 0 && reached < needed)
-        lines.push_back(fmt::format("An election needs {} more {}.", needed - reached,
-                                    needed - reached == 1 ? "voter" : "voters"));
+        lines.add(fmt::format("An election needs {} more {}.", needed - reached,
+                              needed - reached == 1 ? "voter" : "voters"));
     return lines;
 }
 
@@ -281,35 +330,38 @@ sentence_list explain_waits(const cluster_state& state,
     return lines;
 }
 
-void explain_modes(const cluster_state& state, sentence_list& lines) {
-    if (state.next_voters) lines.emplace_back("The set of voters is being changed.");
+void explain_modes(const cluster_state& state, bool has_leader, explanation_text& lines) {
+    if (state.next_voters) lines.add("The set of voters is being changed.");
     if (state.paused && state.paused->work != 0)
-        lines.push_back(fmt::format(
+        lines.add(fmt::format(
             "Automatic failover is paused until this operation ends: {}. See \"replctl cluster "
             "status --operation\".",
             state.paused->reason));
     else if (state.paused)
-        lines.push_back(fmt::format(
+        lines.add(fmt::format(
             "The cluster is paused{}. There is no failover until you run \"replctl cluster "
             "resume\".",
             api::describe_pause(*state.paused, {}).text));
     if (state.settings.failover == failover_mode::manual)
-        lines.emplace_back("Failover is manual: a standby is promoted only by an operator.");
+        lines.add("Failover is manual: a standby is promoted only by an operator.");
     if (const auto operation = api::describe_switchover(state); operation && state.switchover)
-        lines.push_back(fmt::format("A switchover from \"{}\" to \"{}\" is in progress ({}).",
-                                    operation->from, operation->to, operation->phase));
+        lines.add(fmt::format("A switchover from \"{}\" to \"{}\" is in progress ({}).",
+                              operation->from, operation->to, operation->phase));
     else if (operation && state.planned)
-        lines.push_back(fmt::format(
+        lines.add(fmt::format(
             "A switchover to \"{}\" was scheduled by {}; \"replctl cluster status\" shows when.",
             operation->to, state.planned->by));
     if (!state.sync) return;
+    // It matters to an election. While there is a primary, a degraded mode is among the problems.
     if (state.sync->slack() == 0)
-        lines.push_back(describe_sole_holder(state));
+        lines.add(describe_sole_holder(state), has_leader);
     else
-        lines.push_back(fmt::format(
-            "Synchronous mode: every acknowledged commit is on at least {} of {}, and a failover "
-            "needs {} of them to respond.",
-            state.sync->slack() + 1, quoted_names(state, state.sync->members), state.sync->quorum));
+        lines.add(fmt::format("Synchronous mode: every acknowledged commit is on at least {} of "
+                              "{}, and a failover "
+                              "needs {} of them to respond.",
+                              state.sync->slack() + 1, quoted_names(state, state.sync->members),
+                              state.sync->quorum),
+                  has_leader);
 }
 
 // Null if that node does not answer.
@@ -350,6 +402,7 @@ std::vector<diagnostic> present_problems(const explain_context& ctx) {
         return !each.is_problem() || !each.node || each.check == cause_id::lease ||
                (moved && each.check == cause_id::daemon && *each.node == ctx.host.config.node.name);
     });
+    for (diagnostic& each : found) each.hint = without_referral(std::move(each.hint));
     return found;
 }
 
@@ -366,8 +419,12 @@ task<api::explain_response> explain_cluster(const explain_context& ctx) {
     const remedy advised = recommend(ctx.cluster.id(), found.reports);
     api::explain_response response{ctx.cluster.state()->cluster, ctx.host.config.node.name};
     response.last_failover = std::move(last_failover);
-    response.sentences = explain_quorum(ctx, advised.newest->value, found.explanations);
-    explain_modes(advised.newest->value, response.sentences);
+    explanation_text text = explain_quorum(ctx, advised.newest->value, found.explanations);
+    const bool has_leader =
+        std::ranges::any_of(found.explanations, [](const auto& each) { return each.second.leads; });
+    explain_modes(advised.newest->value, has_leader, text);
+    response.sentences = std::move(text.all);
+    response.routine = std::move(text.routine);
     sentence_list advice = explain_waits(advised.newest->value, found.explanations);
     if (advice.empty() || !advised.stranded.empty() ||
         (advised.what != remedy::step::wait && advised.what != remedy::step::none))
@@ -384,11 +441,15 @@ task<api::explain_response> explain_cluster(const explain_context& ctx) {
             ctx.server != nullptr ? "node" : "witness")};
         response.recommended = {};
         response.problems.clear();
+        response.routine.clear();
     }
     for (const member& m : ctx.cluster.state()->members) {
         const auto it = found.explanations.find(m.id);
         response.nodes.push_back(
             it != found.explanations.end() ? it->second : explain_silent_node(ctx.peers, m));
+        for (std::string& line : response.nodes.back().sentences)
+            line = without_referral(std::move(line));
+        std::erase(response.nodes.back().sentences, "");
     }
     co_return response;
 }

@@ -41,15 +41,15 @@ std::string force_quorum_advice(const remedy& found, const node_reports& reports
             "run \"{}\" on {}; to keep the other side's, run \"replctl cluster force-quorum\" "
             "there. Then join the remaining hosts to the side that you kept.",
             other_era->leader, command, at);
-    if (found.stop.empty())
-        return fmt::format(
-            "Too few voters are available; bring one back if you can. Only if they are permanently "
-            "lost, run \"{}\" on {}.",
-            command, at);
+    const std::string stop_first =
+        found.stop.empty()
+            ? ""
+            : fmt::format("stop repld on {}, then ", member_names(found, found.stop));
+    // Nodes that are only cut off from here may have elected a primary.
     return fmt::format(
-        "Too few voters are available; bring one back if you can. Only if they are permanently "
-        "lost, stop repld on {}, then run \"{}\" on {}.",
-        member_names(found, found.stop), command, at);
+        "Too few voters are available; bring {} back. Only if they are permanently lost, and "
+        "certain not to be running a primary, {}run \"{}\" on {}.",
+        found.lost.empty() ? "one" : member_names(found, found.lost), stop_first, command, at);
 }
 
 std::vector<std::string> describe_stranded(const remedy& found) {
@@ -191,12 +191,6 @@ std::vector<std::string> describe(const remedy& found, const node_reports& repor
                 fmt::format("{} cannot take part in an election: {}. Wait for it or repair it "
                             "before you accept any data loss.",
                             member_names(found, {id}), why));
-    if (found.what == remedy_step::force_quorum && !found.lost.empty() &&
-        !reports.at(found.at).other_era)
-        lines.emplace_back(
-            "If the network is split, another node may be the primary by now, and forcing a quorum "
-            "would create a second one. Run \"replctl cluster show\" on the unreachable hosts "
-            "first.");
     lines.push_back(advice_for(found, reports));
     if (found.what >= remedy_step::promote)
         for (std::string& line : describe_loss(found)) lines.push_back(std::move(line));

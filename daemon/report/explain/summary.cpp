@@ -403,6 +403,10 @@ void failover_summaries::describe(api::failover_summary& s) const {
         fmt::format("\"{}\" took over from \"{}\" because {}.", s.promoted, s.failed, s.cause),
         fmt::format("\"{}\" was chosen because {}.", s.promoted, s.choice), outage_sentence(s),
         loss_sentence(s)};
+    s.routine.clear();
+    // In a pair there is no choice to explain.
+    if (std::ranges::count(state.members, node_role::data, &member::role) <= 2)
+        s.routine.push_back(s.sentences[1]);
     if (const auto lost = unaccepted_loss(state)) {
         s.sentences.back() = fmt::format(R"(The primary lacks {}; see "replctl cluster show".)",
                                          describe_lost_wal(state, *lost));
@@ -414,6 +418,9 @@ void failover_summaries::describe(api::failover_summary& s) const {
         s.sentences.push_back(rejoin_advice(state, s.failed, failed));
     else
         s.sentences.push_back(fmt::format("\"{}\" has rejoined.", s.failed));
+    // The warning about that node says what to do.
+    if (!removed && !s.resolved && (failed == nullptr || !failed->troubles.empty()))
+        s.routine.push_back(s.sentences.back());
     if (s.loss != failover_loss::none && !removed && (s.resolved || !s.synchronous))
         s.sentences.push_back(
             s.resolved

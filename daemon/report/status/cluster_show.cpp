@@ -119,6 +119,10 @@ api::member_report describe_member(const cluster_picture& c, const member& m) {
     if (!line.reachable) return line;
     line.commit_obstacles = s.commits;
     line.takeover_obstacles = s.takeover;
+    line.pending_restart = s.pending_restart;
+    line.synchronous = s.streaming && m.id != c.state.leader && c.state.sync &&
+                       c.state.sync->members.contains(m.id) && required_standbys(c.state) > 0 &&
+                       !c.board.last(c.state.leader).continues_alone;
     return line;
 }
 
@@ -176,16 +180,11 @@ diagnostic warn_unreachable(const cluster_picture& c, const member& m,
     if (m.id == c.view.leader && !c.state.paused)
         w.detail += " No other node can be promoted until its lease expires.";
     const bool witness = m.role == node_role::witness;
-    w.hint = fmt::format(
-        "Check the host and its network, then run \"systemctl status {}\" there. If it is gone for "
-        "good, run \"replctl {} unregister --node {}\".",
-        witness ? "repld-witness" : "repld", witness ? "witness" : "standby", m.name);
-    if (line.former_primary && c.view.leader != 0)
-        w.hint += " \"replctl cluster explain\" describes the failover.";
-    if (line.role == member_role::primary)
-        w.hint =
-            "Check the host and its network, then run \"systemctl status repld\" there. "
-            "\"replctl cluster explain\" shows whether a failover will follow.";
+    w.hint = "Check that host, its network and its repld. ";
+    w.hint += line.role == member_role::primary
+                  ? "\"replctl cluster explain\" shows whether a failover will follow."
+                  : fmt::format("If it is gone for good, run \"replctl {} unregister --node {}\".",
+                                witness ? "witness" : "standby", m.name);
     return w;
 }
 
@@ -288,10 +287,14 @@ void warn_of_member(const cluster_picture& c, const member& m, warning_list& war
 diagnostic warn_no_majority(const cluster_picture& c, std::size_t reached) {
     std::vector<std::string> lost;
     std::vector<std::string> details;
+    std::size_t unexplained = 0;  // voters that may be running
     for (const member& m : c.state.members) {
         if (c.reaches(m.id)) continue;
         lost.push_back(c.name(m.id));
-        details.push_back(describe_link_failure(c, m));
+        const bool announced = c.board.last(m.id).shutting_down;
+        details.push_back(announced ? fmt::format("{} announced a planned shutdown.", lost.back())
+                                    : describe_link_failure(c, m));
+        if (!announced && c.state.is_voter(m.id)) ++unexplained;
     }
     diagnostic w{.check = cause_id::voters};
     w.text =
@@ -299,14 +302,14 @@ diagnostic warn_no_majority(const cluster_picture& c, std::size_t reached) {
                     c.name(c.self), fmt::join(lost, ", "), reached, c.state.voters.size());
     if (c.board.last(c.self).state == node_status::fenced)
         details.emplace_back("This node was the primary and has been fenced, so it is read-only.");
-    w.detail = fmt::format(
-        "Either those nodes are down, or the network is split and one of them may be the primary. "
-        "{} State of this node: {}.",
-        fmt::join(details, " "), c.view.state);
+    else
+        details.push_back(fmt::format("State of this node: {}.", c.view.state));
+    if (2 * unexplained > c.state.voters.size())
+        details.emplace_back("If those nodes are running, one of them may be the primary.");
+    w.detail = fmt::to_string(fmt::join(details, " "));
     w.hint =
-        "Run \"replctl cluster show\" on one of those hosts. If they are up, fix the network; if "
-        "not, start them. If they are gone for good, run \"replctl cluster explain\" for the "
-        "force-quorum command.";
+        "Start those hosts, or fix the network. If they are gone for good, run \"replctl cluster "
+        "explain\" for the next step.";
     return w;
 }
 
@@ -474,6 +477,26 @@ void warn_of_failover_suspended(const cluster_picture& c, api::cluster_report& r
          .action = api::propose("cluster resume --acknowledge", "To allow failovers again now")});
 }
 
+// Degraded synchronous mode needs no remedy of its own if repairing a standby would end it.
+// Blocked commits do: they are an outage.
+void attribute_degradation(const cluster_picture& c, warning_list& warnings) {
+    const node_status& primary = c.board.last(c.view.leader);
+    const reported_cause synchronous(cause_id::synchronous);
+    if (!c.state.sync || c.state.sync->keeps_owners_list || !primary.commits ||
+        std::ranges::count(*primary.commits, synchronous, &api::obstacle::check) > 0)
+        return;
+    unsigned standbys = 0;
+    std::string missing;
+    for (const member& m : c.state.members) {
+        if (m.id == c.view.leader || !m.may_be_synchronous()) continue;
+        ++standbys;
+        if (missing.empty() && !(c.reaches(m.id) && c.board.last(m.id).streaming)) missing = m.name;
+    }
+    if (standbys < c.state.settings.synchronous) return;
+    for (diagnostic& w : warnings)
+        if (w.check == synchronous && w.is_problem() && w.node != missing) w.caused_by = missing;
+}
+
 // --- what the operator intends ------------------------------------------------------------------
 
 // Without that node no standby could take over, or too few could confirm commits. One that is
@@ -594,6 +617,7 @@ api::cluster_report describe_cluster(const status_board& board, const cluster_st
                     : ""));
     }
     warn_of_primary(c, report);
+    attribute_degradation(c, report.warnings);
     warn_of_redundancy(c, report);
     warn_of_placement(c, report);
     warn_of_lost_commits(c, report);
