@@ -37,11 +37,11 @@ void judge_address(const address_facts& at, const result<server_identity>& found
     const std::string other =
         fmt::format(R"(another database answers at the address of "{}" ({}))", at.node, which);
     if (is_other && (at.of_primary || writable) && !into.refusal)
-        into.refusal =
-            error{errc::refused, fmt::format("cannot resume the cluster: {}", other),
-                  "Clients may be writing to it, and the cluster would not have those writes.",
-                  "Stop that server or move it to another port, then resume. To keep it instead, "
-                  "see \"Another database has taken a member's address\" in recover.md."};
+        into.refusal = error{
+            errc::refused, fmt::format("cannot resume the cluster: {}", other),
+            "Clients may be writing to it, and the cluster would not have those writes.",
+            "Stop that server or move it to another port, then resume. To keep it instead, "
+            "see \"Another database has taken a member's address\" in docs/design/recovery.md."};
     else if (is_other)
         into.warnings.push_back(other);
     else if (!found)

@@ -69,13 +69,13 @@ def test_an_archive_made_by_cp(new_cluster):
     # The tool lists backups by the second.
     reader.values[r"2026-03-01 14:05(:00)?"] = query(n1, "select clock_timestamp() from pg_sleep(1)", "postgres")
     sql(n1, "drop table kept")
-    _, by_command = examples("restore.md#point-in-time-recovery")
+    _, by_command = examples("restore.md#restore-from-a-backup")
     with configured(n1, by_command):
-        reader.follow("restore.md#before-a-major-upgrade")
+        reader.follow("design/restore.md#before-a-major-upgrade")
         assert query(n1, "table kept", "-h /run/repld -p 7433") == "1"
         n1.run("replctl cluster restore --inspect --end")
     pause, stop, _, start = examples("restore.md#restore-manually")[0].splitlines()
-    for block in (pause, stop, example("restore.md#from-pg_basebackup-and-an-archive-made-by-cp"), start):
+    for block in (pause, stop, example("design/restore.md#from-pg_basebackup-and-an-archive-made-by-cp"), start):
         reader.type(block, user="postgres")
     wait_for(lambda: sql(n1, "table kept") == [(1,)], "the restored table")
 

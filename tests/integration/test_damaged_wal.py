@@ -169,7 +169,7 @@ def test_a_member_with_lost_commits_is_not_rewound_until_an_operator_decides(new
     holds_for(3, lambda: orders(old) == ORDERS, "the former primary keeps its commits")
     summary = new.replctl("cluster", "explain", form="json", check=False).json["last_failover"]
     assert summary["loss"] != "none" and not summary.get("synchronous")
-    witness.replctl(*shlex.split(example("recover.md#a-failover-has-lost-confirmed-commits"), comments=True)[1:])
+    witness.replctl(*shlex.split(example("design/recovery.md#a-failover-has-lost-confirmed-commits"), comments=True)[1:])
     assert lab.wait_healthy(90) is new
     wait_for(lambda: events(new, "confirmed_wal_lost"), 30, "the event is stored")
     incident, = new.replctl("cluster", "lost", form="json").json["incidents"]

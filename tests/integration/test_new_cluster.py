@@ -202,7 +202,7 @@ def test_a_snapshot_of_a_synchronous_primary_becomes_a_separate_cluster(new_lab)
     copy.run("rm", "pgdata/repld.member", "pgdata/postmaster.pid")
     lab.start_daemon(copy)
     copy.start_server()
-    for line in manual.example("restore.md#from-a-snapshot").splitlines():
+    for line in manual.example("design/restore.md#from-a-snapshot").splitlines():
         done = copy.replctl(*line.split()[1:])
         assert "n2" not in done.err, done
     copy.sql("create table separate () inherits (before)")

@@ -91,7 +91,7 @@ result<datadir_swap> plan_first(const fs::path& own, const fs::path& restored) {
     auto x = plan_swap(own, restored);
     if (!x || !postgres::has_tablespaces(restored)) return x;
     const fs::path home = home_of_tablespaces(own);
-    const std::string hint = "Restore manually; see docs/restore.md.";
+    const std::string hint = "Restore manually; see \"On new machines\" in docs/design/restore.md.";
     if (postgres::stays_in_place(own))
         return error{
             errc::refused, "cannot place the tablespaces of the restored data",

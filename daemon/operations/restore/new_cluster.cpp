@@ -120,9 +120,10 @@ task<result<void>> new_cluster_restore::check_possible(const create_context& nod
     if (may) may = co_await check_no_other_manager(node);
     if (!may) co_return may;
     if (const durable_state& d = node.cluster.durable(); d.in_cluster())
-        co_return error{errc::refused, fmt::format("this host has left cluster \"{}\"", d.cluster),
-                        "Its state directory still has that cluster's history.",
-                        "Clear the state directory first; see docs/restore.md."};
+        co_return error{
+            errc::refused, fmt::format("this host has left cluster \"{}\"", d.cluster),
+            "Its state directory still has that cluster's history.",
+            "Clear the state directory first; see \"On new machines\" in docs/design/restore.md."};
     may = check_archives(*node.host.config.postgres, request.archive_command);
     if (may) may = co_await check_own_key(node);
     if (may) may = co_await check_present_data(node, request.replace);

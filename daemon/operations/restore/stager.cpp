@@ -267,7 +267,7 @@ task<result<postgres::control_data>> restore_stager::verify_and_configure(stagin
         if (known->upgraded)
             hint = fmt::format(
                 "If the backup predates the upgrade to PostgreSQL {}, restore it on another host; "
-                "see docs/restore.md.",
+                "see \"Before a major upgrade\" in docs/design/restore.md.",
                 known->upgraded->version);
         co_return error{errc::refused, "the restored data belongs to another cluster",
                         fmt::format("Its system identifier is {}, but this cluster's is {}.",
