@@ -233,8 +233,12 @@ api::restore_response describe_staged(const restore_context& context,
         const std::string options =
             fmt::format("-h {} -p {} -U {}", s.socket_directory.string(), s.port, s.user);
         steps.push_back(fmt::format("to connect: psql {} DATABASE", options));
-        steps.push_back(fmt::format(
-            "to copy a table: pg_dump {} -t TABLE DATABASE | psql -h PRIMARY DATABASE", options));
+        // Without the transaction, a table that still exists would have its sequences set back.
+        steps.push_back(
+            fmt::format("to copy a dropped table: pg_dump {} -Fc -t TABLE DATABASE | pg_restore "
+                        "--single-transaction -h PRIMARY -d DATABASE",
+                        options));
+        steps.emplace_back(R"(to copy deleted rows: see "Undo a DELETE" in docs/restore.md)");
         response.text =
             fmt::format("a separate read-only server is running, restored to {}", target);
     } else {
