@@ -6,6 +6,7 @@ usage: terminal_test.py REPLCTL
 import fcntl
 import os
 import pty
+import re
 import shutil
 import struct
 import subprocess
@@ -14,7 +15,7 @@ import tempfile
 import termios
 import unittest
 
-from golden import Host, body_of
+from golden import HERE, Host, body_of
 from scripted_daemon import ScriptedDaemon
 
 REPLCTL = ""
@@ -72,6 +73,19 @@ class Terminal(unittest.TestCase):
         for columns in (80, 120, len(whole[1]) - 1):
             self.assertLessEqual(max(map(len, table(columns))), columns)
             self.assertIn("Status", table(columns)[0])
+
+    def test_every_help_fits_and_loses_nothing(self):
+        def words(text):
+            return [word for word in text.split() if word != "\\"]
+        reference = (HERE.parent.parent / "docs" / "commands.md").read_text(encoding="utf-8")
+        commands = [name.split() for name in re.findall(r"(?m)^### (.*)", reference)]
+        self.assertGreater(len(commands), 40)
+        for command in [[], ["cluster"], ["node"], *commands]:
+            whole = self.run_command([*command, "--help"], [])
+            for columns in (80, 50):
+                text = self.run_command([*command, "--help"], [], columns)
+                self.assertLessEqual(max(map(len, text.splitlines())), columns, text)
+                self.assertEqual(words(text), words(whole))
 
     def test_a_wrapped_cell_loses_nothing(self):
         details = "Größe " * 30 + "é" * 200

@@ -3,6 +3,7 @@
 #include <string>
 
 #include "catch.hpp"
+#include "output/command_context.hpp"
 
 using namespace repld::cli;
 using repld::printable;
@@ -52,4 +53,32 @@ TEST_CASE("a typo finds what was meant, anything else finds nothing", "[cli]") {
     CHECK_FALSE(closest("", known));
     CHECK_FALSE(closest("x", known));
     CHECK_FALSE(closest(std::string(100000, 'a'), known));
+}
+
+TEST_CASE("printed commands name the configuration file", "[cli]") {
+    const auto named = [](const char* text) { return with_config_file(text, "/srv/a.yaml"); };
+    CHECK(
+        named(R"(Run "replctl doctor", then "replctl node rejoin" on "n2".)") ==
+        R"(Run "replctl doctor -f /srv/a.yaml", then "replctl node rejoin -f /srv/a.yaml" on "n2".)");
+    CHECK(named("  replctl node join a:1\nnext") == "  replctl node join a:1 -f /srv/a.yaml\nnext");
+    CHECK(named(R"("replctl cluster lost --sql | psql")") ==
+          R"("replctl -f /srv/a.yaml cluster lost --sql | psql")");
+    CHECK(named(R"("replctl cluster restore --to "14:05"")") ==
+          R"("replctl -f /srv/a.yaml cluster restore --to "14:05"")");
+    for (const char* unchanged : {"", "replctl ", "Check that replctl and repld match.",
+                                  R"(Run "replctl setup".)", R"("replctl -f b.yaml doctor")",
+                                  R"("replctl doctor -f b.yaml")", R"("systemctl start repld")"})
+        CHECK(named(unchanged) == unchanged);
+    CHECK(with_config_file(R"("replctl doctor")", "") == R"("replctl doctor")");
+    CHECK(with_config_file(R"("replctl doctor")", "/a b's") ==
+          R"("replctl doctor -f '/a b'\''s'")");
+}
+
+TEST_CASE("printed commands name the units of an instance", "[cli]") {
+    const char* const text =
+        R"(repld: "systemctl start repld", "systemctl status repld-guard", "journalctl -u repld")";
+    CHECK(with_config_file(text, "/etc/repld/shop.yaml") ==
+          R"(repld: "systemctl start repld@shop", "systemctl status repld-guard@shop", )"
+          R"("journalctl -u repld@shop")");
+    CHECK(with_config_file(text, "/etc/repld/repld.yaml") == text);
 }

@@ -62,7 +62,7 @@ def shown(host):
     for line in outcome.out.replace(host.lab.dir, "<dir>").splitlines():
         if " | " in line:
             lines.append(" | ".join(f"{cell.strip():{width}}" for cell, width in zip(line.split("|"), (2, 4, 14, 13))).rstrip())
-        elif line and not line.startswith(("--", "Quorum:", "Last seen by", "Paused:")):
+        elif line and not line.startswith(("--", "Cluster:", "Quorum:", "Last seen by", "Paused:")):
             for pattern, mask in MASKS:
                 line = re.sub(pattern, mask, line)
             lines.append(line)

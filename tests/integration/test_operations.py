@@ -410,8 +410,9 @@ def test_explain(trio):
     assert set(nodes) == {"n1", "n2", "n3", "w"} and all(node["reachable"] for node in nodes.values()), told
     assert "held the lease for" in nodes[primary.node_name]["sentences"][0], told
     text = trio["w"].replctl("cluster", "explain").out
-    assert "Recent events" in text and "held the lease" in text and "promised" not in text, text
-    assert "promised ballot" in trio["w"].replctl("cluster", "explain", "--verbose").out
+    assert told["sentences"][0] in text and "Recent events" not in text and "promised" not in text, text
+    text = trio["w"].replctl("cluster", "explain", "--verbose").out
+    assert "Recent events" in text and "held the lease" in text and "promised ballot" in text, text
 
 
 def told_events(host, event, written):

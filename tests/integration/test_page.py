@@ -111,9 +111,12 @@ def test_before_during_and_after_a_failover(trio, browser, long_lease):
     wait_for(lambda: f'"{old.node_name}"' in browser.text("failover"), 30, "the page shows the summary of the failover")
     assert "former primary" in browser.text("nodes")
     assert count(browser, "#events .major") and count(browser, "#events .step")
-    assert browser.ask("[...document.querySelectorAll('#events .step')].every(step => step.offsetHeight === 0)")
-    browser.resize(DESKTOP, 680)
+    visible = "[...document.querySelectorAll('#events .step')].filter(step => step.offsetHeight > 0).length"
+    assert browser.ask(visible) == 0
+    browser.resize(DESKTOP, 700)
     capture(browser, "after")
+    browser.ask("document.getElementById('all').click()")
+    assert browser.ask(visible) > 0
     browser.resize(DESKTOP)
 
     # The browser stays connected to the new primary, which loses all other members.

@@ -83,7 +83,7 @@ def test_one_summary_on_every_node(trio):
     text = trio["w"].replctl("cluster", "explain").out
     assert text.index(f'"{old.name}" is not reachable') < text.index("Last failover"), "the present comes first"
     assert f'unknown until "{old.name}" returns: at most' in text, text
-    assert f'Bring "{old.name}" back' in text, text
+    assert text.count(f"unregister --node {old.name}") == 1, text
     assert http.ask(trio["w"], "/failover").json["summary"]["promoted"] == new.name
     assert whatif(new)["unreachable"] == [old.name]
 

@@ -308,3 +308,50 @@ TEST_CASE_METHOD(severity_fixture,
     pass(1s);
     CHECK(severity_of("n3", "streaming") == severity_level::critical);
 }
+
+TEST_CASE_METHOD(severity_fixture,
+                 "degraded mode follows from a lost standby, but blocked commits do not") {
+    state.settings.synchronous = 2;
+    state.sync.emplace().members = {1, 2};
+    statuses[1].troubles.push_back({.text = "degraded", .check = cause_id::synchronous});
+    const auto caused_by = [this] {
+        pass(10s);
+        const std::vector<diagnostic> all = shown().warnings;
+        const auto found =
+            std::ranges::find(all, reported_cause(cause_id::synchronous), &diagnostic::check);
+        REQUIRE(found != all.end());
+        return found->caused_by;
+    };
+    CHECK(caused_by().empty());
+    statuses.erase(3);
+    CHECK(caused_by() == "n3");
+    SECTION("its return would not be enough") {
+        state.settings.synchronous = 3;
+    }
+    SECTION("commits are blocked") {
+        statuses[1].commits->push_back({.check = cause_id::synchronous});
+    }
+    CHECK(caused_by().empty());
+}
+
+TEST_CASE_METHOD(severity_fixture,
+                 "voters that announced a shutdown are not suspected of having a primary") {
+    const auto suspects = [this] {
+        for (const diagnostic& each : shown().warnings)
+            if (each.check == cause_id::voters && each.is_problem())
+                return each.detail.find("may be the primary") != std::string::npos;
+        FAIL("the majority is not reported as lost");
+        return false;
+    };
+    pass(1s);
+    statuses.erase(9);
+    SECTION("announced") {
+        reboot(2);
+        CHECK_FALSE(suspects());
+    }
+    SECTION("unannounced") {
+        statuses.erase(2);
+        pass(10s);
+        CHECK(suspects());
+    }
+}
