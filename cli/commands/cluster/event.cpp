@@ -4,10 +4,12 @@
 #include <algorithm>
 #include <cstdint>
 #include <memory>
+#include <utility>
 
 #include "api/events.hpp"
 #include "commands/commands.hpp"
 #include "follow.hpp"
+#include "output/text.hpp"
 #include "shared_options.hpp"
 
 namespace repld::cli {
@@ -41,39 +43,84 @@ const std::vector<std::string>& csv_names() {
     return names;
 }
 
-table event_table(const session& s, const json& result) {
-    const bool csv = s.out.format == output_format::as_csv;
-    // The columns of repmgr's list, in its order.
-    table rows(
-        csv ? csv_names()
-            : std::vector<std::string>{"Node ID", "Name", "Event", "OK", "Timestamp", "Details"});
-    rows.may_drop({"Node ID"});
-    for (const api::event_entry& e : decode_printable<api::events_response>(result).events) {
-        if (csv) {
-            rows.add(csv_row(e));
-        } else {
-            rows.add({fmt::to_string(e.node), e.node_name, e.event,
-                      e.successful ? cell("t") : cell("f", tint::bad), e.time, e.details});
+// Prints each page as it comes.
+class event_printer {
+public:
+    explicit event_printer(const session& s) : s_(s) {}
+
+    void print(const json& events) {
+        if (s_.out.format == output_format::as_json)
+            print_json(events);
+        else
+            print_rows(decode_printable<api::events_response>({{"events", events}}).events);
+        is_first_ = false;
+    }
+
+    void finish() const {
+        if (s_.out.format != output_format::as_json) return;
+        s_.out.print(has_events_ ? "\n  ]\n}\n" : "]\n}\n");
+    }
+
+private:
+    // As pretty() would print the whole list.
+    void print_json(const json& events) {
+        constexpr std::string_view head = "{\n  \"events\": [";
+        constexpr std::string_view tail = "\n  ]\n}\n";
+        if (is_first_) s_.out.print(head);
+        if (events.empty()) return;
+        const std::string page = pretty({{"events", events}});
+        if (std::exchange(has_events_, true)) s_.out.print(",");
+        s_.out.print(
+            std::string_view(page).substr(head.size(), page.size() - head.size() - tail.size()));
+    }
+
+    void print_rows(const std::vector<api::event_entry>& events) {
+        if (s_.out.format == output_format::as_csv) {
+            table rows(csv_names());
+            for (const api::event_entry& e : events) rows.add(csv_row(e));
+            return print_lines(rows.csv(), 1);
+        }
+        // A narrow terminal would leave the details a column of a few characters.
+        constexpr std::size_t table_width_least = 140;
+        const table rows = table_of(events);
+        if (is_first_) is_table_ = rows.fits(s_.out.width) || s_.out.width >= table_width_least;
+        if (is_table_) return print_lines(rows.text(s_.out.stdout_colours, s_.out.width), 2);
+        for (const api::event_entry& e : events) {
+            s_.out.print_wrapped(fmt::format("{}  {}  {}{}\n", e.time, e.node_name, e.event,
+                                             e.successful ? "" : " (failed)"));
+            for (const std::string& line :
+                 wrap_text(e.details, std::max<std::size_t>(s_.out.width, 8) - 4))
+                s_.out.print("    " + line + "\n");
         }
     }
-    return rows;
-}
 
-// A narrow terminal would leave the details a column of a few characters.
-void print_events(const session& s, const json& result) {
-    constexpr std::size_t table_width_least = 140;
-    const table rows = event_table(s, result);
-    if (s.out.format == output_format::as_csv || rows.fits(s.out.width) ||
-        s.out.width >= table_width_least)
-        return s.out.print(rows);
-    for (const api::event_entry& e : decode_printable<api::events_response>(result).events) {
-        s.out.print_wrapped(fmt::format("{}  {}  {}{}\n", e.time, e.node_name, e.event,
-                                        e.successful ? "" : " (failed)"));
-        for (const std::string& line :
-             wrap_text(e.details, std::max<std::size_t>(s.out.width, 8) - 4))
-            s.out.print("    " + line + "\n");
+    // The columns of repmgr's list, in its order. They are no narrower than on earlier pages.
+    table table_of(const std::vector<api::event_entry>& events) {
+        table rows({"Node ID", fmt::format("{:{}}", "Name", name_width_),
+                    fmt::format("{:{}}", "Event", event_width_), "OK", "Timestamp", "Details"});
+        rows.may_drop({"Node ID"});
+        for (const api::event_entry& e : events) {
+            rows.add({fmt::to_string(e.node), e.node_name, e.event,
+                      e.successful ? cell("t") : cell("f", tint::bad), e.time, e.details});
+            name_width_ = std::max(name_width_, display_width(e.node_name));
+            event_width_ = std::max(event_width_, display_width(e.event));
+        }
+        return rows;
     }
-}
+
+    void print_lines(std::string_view text, int header_lines) const {
+        for (int i = 0; !is_first_ && i < header_lines; ++i)
+            text.remove_prefix(text.find('\n') + 1);
+        s_.out.print(text);
+    }
+
+    const session& s_;
+    bool is_first_ = true;
+    bool has_events_ = false;
+    bool is_table_ = true;
+    std::size_t name_width_ = 1;
+    std::size_t event_width_ = 1;
+};
 
 // The mistake in the options; empty: none.
 std::string objection(const event_options& options) {
@@ -161,25 +208,28 @@ std::int64_t last_id(const json& events) {
     return 0;
 }
 
-// A daemon sends some at a time and says that there are more.
-bool add_pages(session& s, api::events_request question, const event_options& options,
-               json& result) {
-    bool more = bool_of(result, "more") == true;
-    while (more) {
-        json& events = result["events"];
-        if (!events.is_array() || events.empty()) break;
-        if (!options.all && events.size() >= options.limit) break;
+// A daemon sends some at a time and says that there are more. False: a later page failed.
+bool print_pages(session& s, api::events_request question, const event_options& options,
+                 json result) {
+    event_printer printer(s);
+    std::size_t count = 0;
+    for (;;) {
+        const json& events = array_of(result, "events");
+        printer.print(events);
+        count += events.size();
+        if (bool_of(result, "more") != true || events.empty()) break;
+        if (!options.all && count >= options.limit) break;
+        if (!console::flush()) return true;  // main reports it
         question.before = last_id(events);
-        if (!options.all) question.limit = static_cast<int>(options.limit - events.size());
-        const auto next = ask(s, to_request(question), {reading_limit});
+        if (!options.all) question.limit = static_cast<int>(options.limit - count);
+        auto next = ask(s, to_request(question), {reading_limit});
         if (!next.answer) return false;
         const json& page = array_of(next.answer->result, "events");
         // A daemon that does not know "before" would send the same page for ever.
         if (page.empty() || id_of(page.front()) == id_of(events.front())) break;
-        events.insert(events.end(), page.begin(), page.end());
-        more = bool_of(next.answer->result, "more") == true;
+        result = std::move(next.answer->result);
     }
-    result.erase("more");
+    printer.finish();
     return true;
 }
 
@@ -191,13 +241,8 @@ exit_code run_event(session& s, const event_options& options) {
     if (options.follow) return follow_events(s, question, options.count);
     auto [code, answer] = ask(s, to_request(question), {reading_limit});
     if (!answer) return code;
-    if (!add_pages(s, question, options, answer->result)) return exit_code::unreachable;
-    if (s.out.format == output_format::as_json) {
-        s.out.print(pretty(answer->result));
-    } else {
-        print_events(s, answer->result);
-    }
-    return code;
+    return print_pages(s, question, options, std::move(answer->result)) ? code
+                                                                        : exit_code::unreachable;
 }
 
 }  // namespace
