@@ -34,6 +34,7 @@
 #include "report/explain/explain.hpp"
 #include "report/status/http.hpp"
 #include "report/whatif/whatif.hpp"
+#include "runtime/memory.hpp"
 
 namespace repld {
 
@@ -195,6 +196,7 @@ void node_parts::add_jobs() {
               .run = at_once([this] { peers.check_refusals(); })});
     metadata.add_jobs(jobs);
     lost::add_expiry_job(jobs, services);
+    add_memory_job(jobs, services);
     extractor->add_jobs(jobs);
     failovers.add_jobs(jobs);
     slots.add_jobs(jobs);

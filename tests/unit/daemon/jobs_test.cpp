@@ -106,6 +106,7 @@ TEST_CASE("jobs: the situations in which those of a data node run") {
         {"failover summary", "njustde"},
         {"link refusals", "njustde"},
         {"lost rows expiry", "njustde"},
+        {"memory", "njustde"},
         {"metadata", "njustde"},
         {"other servers", "njustde"},
         {"outage timing", "njustde"},
