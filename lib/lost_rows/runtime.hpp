@@ -164,12 +164,14 @@ BEGIN
     END IF;
     GET DIAGNOSTICS found_rows = ROW_COUNT;
     IF found_rows <> 1 THEN RAISE 'the data is not as expected by %', left(statement, 200); END IF;
-    PERFORM pg_temp.check_later_columns(changed) WHERE changed IS NOT NULL AND NOT is_insert;
+    CONTINUE WHEN changed IS NULL;
+    IF NOT is_insert THEN PERFORM pg_temp.check_later_columns(changed); END IF;
     CONTINUE WHEN NOT EXISTS (SELECT FROM pg_temp.checks WHERE rel = changed);
     rels := rels || changed;
     tuples := tuples || tuple;
     old_rows := old_rows || CASE WHEN NOT is_insert THEN current_setting('repld.old_row') END;
   END LOOP;
+  IF cardinality(rels) = 0 THEN RETURN; END IF;
   FOR c IN SELECT DISTINCT rel::regclass FROM pg_temp.checks WHERE locks AND rel = ANY (rels) LOOP
     EXECUTE format('LOCK ONLY %s IN SHARE ROW EXCLUSIVE MODE', c.rel);
   END LOOP;
@@ -182,34 +184,76 @@ BEGIN
     END IF;
   END LOOP;
 END $$;
-CREATE FUNCTION pg_temp.try(statements text[], mark text) RETURNS text LANGUAGE plpgsql AS $$
-DECLARE failure text; path text;
+CREATE FUNCTION pg_temp.try(statements text[], waits boolean) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE failure text; path text; ignored text;
 BEGIN
-  SET LOCAL session_replication_role = replica;
+  ignored := set_config('session_replication_role', 'replica', true);
   FOR attempt IN 1..10 LOOP
     BEGIN
-      PERFORM set_config('lock_timeout', (attempt * 80)::text, true),
-        set_config('search_path', coalesce(path, 'pg_catalog'), true);
-      PERFORM pg_temp.apply(statements);
-      EXECUTE mark;
+      ignored := set_config('lock_timeout', CASE WHEN waits THEN attempt * 80 ELSE 1 END::text, true)
+        || set_config('search_path', coalesce(path, 'pg_catalog'), true);
+      ignored := pg_temp.apply(statements);
       RETURN NULL;
     EXCEPTION
-      WHEN lock_not_available OR deadlock_detected THEN failure := SQLERRM; PERFORM pg_sleep(0.1);
+      WHEN lock_not_available OR deadlock_detected THEN
+        IF NOT waits THEN RETURN SQLERRM; END IF;
+        failure := SQLERRM; PERFORM pg_sleep(0.1);
       WHEN undefined_object OR undefined_function OR undefined_table THEN
         IF path IS NOT NULL THEN RETURN SQLERRM; END IF;
-        failure := SQLERRM; path := pg_temp.function_path();
+        failure := SQLERRM;
+        path := coalesce(nullif(current_setting('repld.path', true), ''),
+          set_config('repld.path', pg_temp.function_path(), true));
       WHEN OTHERS THEN RETURN SQLERRM;
     END;
   END LOOP;
   RETURN failure;
 END $$;
+)";
+
+// The record has a digit for each group, and ALTER ROLE rewrites all settings of a role. So each
+// commit writes only the digits around its groups, to the role's settings for this database. They
+// are moved into the record from time to time.
+inline constexpr const char* script_record = R"(
+CREATE FUNCTION pg_temp.recorded(setting text) RETURNS text LANGUAGE sql AS $$
+  SELECT max(split_part(c, '=', 2)) FROM pg_db_role_setting, unnest(setconfig) c
+  WHERE starts_with(c, setting || '=') $$;
+CREATE PROCEDURE pg_temp.record_recent(repld_role name, record_name text, start int, recent bytea,
+  partly int) LANGUAGE plpgsql AS $$
+BEGIN
+  SET LOCAL search_path = pg_catalog; SET LOCAL lock_timeout = 0;
+  EXECUTE format('ALTER ROLE %I IN DATABASE %I SET %s_recent = %L', repld_role, current_database(),
+    record_name, concat_ws(':', start, rtrim(encode(recent, 'escape'), '0'), partly));
+END $$;
+CREATE PROCEDURE pg_temp.record_all(repld_role name, record_name text, done bytea, partly int)
+LANGUAGE plpgsql AS $$
+BEGIN
+  SET LOCAL search_path = pg_catalog; SET LOCAL lock_timeout = 0;
+  EXECUTE format('ALTER ROLE %I SET %s = %L', repld_role, record_name,
+    rtrim(encode(done, 'escape'), '0'));
+  IF partly > 0 THEN
+    EXECUTE format('ALTER ROLE %I SET %s = %L', repld_role,
+      replace(record_name, 'restored_', 'restored_partly_'), partly);
+  END IF;
+  IF pg_temp.recorded(record_name || '_recent') IS NOT NULL THEN
+    EXECUTE format('ALTER ROLE %I IN DATABASE %I RESET %s_recent', repld_role, current_database(),
+      record_name);
+  END IF;
+END $$;
+)";
+
+// Small groups share a transaction, each in a subtransaction: at most 50, which PostgreSQL tracks
+// in memory, and for at most 20 ms. A group that fails or would wait runs again after a commit, so
+// no group waits while another one holds locks.
+inline constexpr const char* script_restore = R"(
 CREATE PROCEDURE pg_temp.restore(repld_role name, incident text, report text,
   transactions int[], incomplete int[],
   INOUT database text = NULL, INOUT groups_applied int = 0, INOUT skipped int = 0,
   INOUT restored_earlier int = 0, INOUT commented_out int = 0) LANGUAGE plpgsql AS $$
 DECLARE
-  next_line text; number int; statements text[]; record_name text; done text; marked text;
-  failure text; partly_name text; partly int; mark text;
+  span CONSTANT int := 4096; one CONSTANT int := ascii('1');
+  next_line text; number int; statements text[]; record_name text; failure text; partly int;
+  done bytea; start int := 0; recent bytea; unrecorded boolean; is_recent boolean;
+  uncommitted int := 0; due timestamptz;
 BEGIN
   database := current_database();
   incident := concat(incident, '_', (SELECT oid FROM pg_database WHERE datname = database), '_');
@@ -217,42 +261,63 @@ BEGIN
   IF NOT pg_try_advisory_lock(hashtext(incident), 0) THEN
     RAISE 'this script is already running';
   END IF;
-  SELECT split_part(c, '=', 1) INTO failure FROM pg_db_role_setting, unnest(setconfig) c
-  WHERE starts_with(c, incident) AND NOT starts_with(c, record_name || '=');
+  SELECT format('ALTER ROLE %I%s RESET %s', repld_role,
+    CASE WHEN setdatabase <> 0 THEN format(' IN DATABASE %I', database) END, split_part(c, '=', 1))
+  INTO failure FROM pg_db_role_setting, unnest(setconfig) c
+  WHERE starts_with(c, incident) AND NOT starts_with(c, record_name);
   IF FOUND THEN
     RAISE 'a script from another node''s report of this incident has been applied' USING HINT =
-      format('Delete the groups that it restored from this one, and run ALTER ROLE %I RESET %s.',
-        repld_role, failure);
+      format('Delete the groups that it restored from this one, and run %s.', failure);
   END IF;
-  SELECT coalesce(max(split_part(c, '=', 2)), '') INTO done
-  FROM pg_db_role_setting, unnest(setconfig) c WHERE starts_with(c, record_name || '=');
-  partly_name := replace(record_name, 'restored_', 'restored_partly_');
-  SELECT coalesce(max(split_part(c, '=', 2)), '0') INTO partly
-  FROM pg_db_role_setting, unnest(setconfig) c WHERE starts_with(c, partly_name || '=');
+  done := coalesce(pg_temp.recorded(record_name), '') || repeat('0', cardinality(transactions) + span);
+  partly := coalesce(pg_temp.recorded(replace(record_name, 'restored_', 'restored_partly_')), '0');
+  next_line := pg_temp.recorded(record_name || '_recent');
+  unrecorded := next_line IS NOT NULL;
+  IF unrecorded THEN
+    start := split_part(next_line, ':', 1); partly := split_part(next_line, ':', 3);
+    done := overlay(done PLACING split_part(next_line, ':', 2)::bytea FROM start + 1);
+  END IF;
+  recent := substr(done, start + 1, span);
   SELECT count(*) INTO commented_out FROM pg_temp.script WHERE starts_with(line, '-- BEGIN;');
   FOR next_line IN SELECT ltrim(line) FROM pg_temp.script WHERE line !~ '^\s*(--|$)' ORDER BY n LOOP
-    IF (number IS NULL) <> (next_line ~ '^BEGIN; -- group \d') THEN
+    IF uncommitted >= 50 OR (uncommitted > 0 AND clock_timestamp() > due) THEN
+      CALL pg_temp.record_recent(repld_role, record_name, start, recent, partly);
+      COMMIT; uncommitted := 0;
+    END IF;
+    IF (number IS NULL) <> starts_with(next_line, 'BEGIN; -- group ') THEN
       RAISE 'the groups are not intact at: %', left(next_line, 200) USING HINT =
         'Keep the BEGIN and COMMIT lines of a group as they were printed.';
     ELSIF number IS NULL THEN
-      number := substring(next_line FROM '\d+'); statements := '{}';
+      number := split_part(next_line, ' ', 4); statements := '{}';
+      IF transactions[number] IS NULL THEN RAISE 'the report has no group %', number; END IF;
+      is_recent := number - start BETWEEN 1 AND span;
     ELSIF NOT starts_with(next_line, 'COMMIT;') THEN
       statements := statements || next_line;
-    ELSIF substr(done, number, 1) = '1' THEN
+    ELSIF one = (CASE WHEN is_recent THEN get_byte(recent, number - start - 1)
+        ELSE get_byte(done, number - 1) END) THEN
       restored_earlier := restored_earlier + 1; number := NULL;
     ELSIF cardinality(statements) = 0 THEN
       commented_out := commented_out + 1; number := NULL;
     ELSE
-      marked := overlay(rpad(done, greatest(length(done), number), '0') PLACING '1' FROM number);
-      mark := format('ALTER ROLE %I SET %s = %L;', repld_role, record_name, marked);
-      IF incomplete[number] > 0 THEN
-        mark := mark || format('ALTER ROLE %I SET %s = %L', repld_role, partly_name,
-          partly + incomplete[number]);
+      failure := 'not tried';
+      IF uncommitted > 0 AND is_recent AND cardinality(statements) <= 100 THEN
+        failure := pg_temp.try(statements, false);
       END IF;
-      failure := pg_temp.try(statements, mark);
-      COMMIT;
+      IF failure IS NOT NULL THEN
+        IF NOT is_recent THEN
+          done := overlay(done PLACING recent FROM start + 1);
+          IF unrecorded THEN CALL pg_temp.record_all(repld_role, record_name, done, partly); END IF;
+          start := number - 1; recent := substr(done, start + 1, span); unrecorded := false;
+        ELSIF uncommitted > 0 THEN
+          CALL pg_temp.record_recent(repld_role, record_name, start, recent, partly);
+        END IF;
+        COMMIT; uncommitted := 0;
+        due := clock_timestamp() + '20 ms';
+        failure := pg_temp.try(statements, true);
+      END IF;
       IF failure IS NULL THEN
-        done := marked; groups_applied := groups_applied + 1;
+        recent := set_byte(recent, number - start - 1, one); unrecorded := true;
+        uncommitted := uncommitted + 1; groups_applied := groups_applied + 1;
         partly := partly + coalesce(incomplete[number], 0);
       ELSE
         RAISE WARNING 'skipped group %: %', number, failure; skipped := skipped + 1;
@@ -260,10 +325,14 @@ BEGIN
       number := NULL;
     END IF;
   END LOOP;
+  done := overlay(done PLACING recent FROM start + 1);
+  IF unrecorded THEN CALL pg_temp.record_all(repld_role, record_name, done, partly); END IF;
+  COMMIT;
   IF number IS NOT NULL THEN RAISE 'group % has no COMMIT', number; END IF;
   PERFORM set_config('repld.groups', count(*)::text, false),
     set_config('repld.transactions', (coalesce(sum(size), 0) - partly)::text, false)
-  FROM unnest(transactions, string_to_array(done, NULL)) g(size, applied) WHERE applied = '1';
+  FROM unnest(transactions, string_to_array(encode(done, 'escape'), NULL)) g(size, applied)
+  WHERE applied = '1';
 END $$;
 )";
 

@@ -137,7 +137,8 @@ private:
             "CREATE FUNCTION pg_temp.function_path() RETURNS text LANGUAGE sql AS $${}$$;\n",
             api::function_path_sql));
         write_saved_columns();
-        print_(fmt::format("{}{}{}COMMIT;\n", script_checks, script_sequences, script_runner));
+        print_(fmt::format("{}{}{}{}{}COMMIT;\n", script_checks, script_sequences, script_runner,
+                           script_record, script_restore));
         for (const auto& [sequence, highest] : highest_ids())
             print_(
                 fmt::format("CALL pg_temp.advance({}, {});\n", literal(sequence.bytes), highest));
