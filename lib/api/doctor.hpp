@@ -227,6 +227,7 @@ struct node_report {
     std::optional<config_facts> configuration{};
     // Only on the primary, if it can lose rows: the tables whose rows would not be saved, and why.
     std::optional<std::vector<std::string>> unsaved_tables{};
+    std::string unsaved_unchecked{};  // the databases that this list does not cover, and why
     std::optional<std::uint64_t> write_ms{};  // both as in readiness
     std::vector<long_link> links{};
     bool guard_normal_priority = false;
@@ -235,7 +236,7 @@ struct node_report {
 
     void fields(auto& field) {
         API_FIELDS(program_version, guard, clock_jumps, state_writable, host);
-        API_FIELDS_IF_SET(tablespaces, server, unsaved_tables, write_ms, links,
+        API_FIELDS_IF_SET(tablespaces, server, unsaved_tables, unsaved_unchecked, write_ms, links,
                           guard_normal_priority, accepted_warnings, access);
         field("troubles", problems);
         field("proofs", credentials);

@@ -305,20 +305,20 @@ struct lost_file_request {
     void fields(auto& field) { API_FIELDS(report, rows, offset); }
 };
 
-struct present_rows_response {
+struct present_rows {
     bool table_exists = false;  // with all of the columns
     // For each key, the SHA-256 of the record literal of the row that has it; empty: no row.
     std::vector<std::string> digests{};
+    std::vector<std::int64_t> taken_ids{};  // those of key_lookup::ids that a row has
 
-    void fields(auto& field) { API_FIELDS(table_exists, digests); }
+    void fields(auto& field) {
+        API_FIELDS(table_exists, digests);
+        API_FIELDS_IF_SET(taken_ids);
+    }
 };
 
-// Which rows have these keys on the primary now.
-struct present_rows_request {
-    static constexpr command_spec command{
-        .name = "lost present rows", .callers = caller::cluster, .limit = std::chrono::seconds(60)};
-    using response = present_rows_response;
-
+// Which rows of a table have these keys now.
+struct key_lookup {
     table_name table{};
     std::vector<db_text> columns{};
     std::vector<std::size_t> key{};  // positions in `columns`
@@ -327,10 +327,38 @@ struct present_rows_request {
     std::optional<std::uint32_t> written_since{};
     // As in the report. If it is set, a row that fails later_columns_sql gets another digest.
     std::optional<std::uint32_t> first_unshared_xid{};
+    // Instead of `values`, for one integer column, as in "1,2,3". The column may have no index, so
+    // each lookup must cover many.
+    std::string ids{};
 
     void fields(auto& field) {
         API_FIELDS(table, columns, key, values);
-        API_FIELDS_IF_SET(written_since, first_unshared_xid);
+        API_FIELDS_IF_SET(written_since, first_unshared_xid, ids);
+    }
+};
+
+struct present_rows_response {
+    present_rows first{};
+    std::vector<present_rows> further{};  // for some of the first further lookups, or none
+
+    void fields(auto& field) {
+        first.fields(field);
+        API_FIELDS_IF_SET(further);
+    }
+};
+
+// Runs on the primary. An error concerns the first lookup.
+struct present_rows_request {
+    static constexpr command_spec command{
+        .name = "lost present rows", .callers = caller::cluster, .limit = std::chrono::seconds(60)};
+    using response = present_rows_response;
+
+    key_lookup first{};
+    std::vector<key_lookup> further{};
+
+    void fields(auto& field) {
+        first.fields(field);
+        API_FIELDS_IF_SET(further);
     }
 };
 
@@ -389,9 +417,12 @@ struct lost_lookup_request {
     void fields(auto& field) { API_FIELDS(relations, prepared); }
 };
 
+// A row's text is estimated to be this many times as long as its stored values.
+inline constexpr std::uint64_t row_size_factor = 3;
+
 struct row_version {
     std::uint32_t xmin = 0;
-    std::uint64_t size = 0;  // of the record literal
+    std::uint64_t size = 0;  // of the record literal; an estimate if it exceeds the request's limit
     db_text text{};          // from the requested offset; may be only a part
 
     void fields(auto& field) { API_FIELDS(xmin, size, text); }
@@ -404,19 +435,35 @@ struct row_versions_response {
     void fields(auto& field) { API_FIELDS(versions); }
 };
 
+struct table_tuples {
+    relation_file file{};
+    std::vector<lost_column> columns{};
+    std::vector<std::uint64_t> tuples{};  // block << 16 | line pointer
+
+    void fields(auto& field) { API_FIELDS(file, columns, tuples); }
+};
+
+// An error concerns the first table.
 struct row_versions_request {
     static constexpr command_spec command{
         .name = "lost row versions", .callers = caller::member, .limit = std::chrono::seconds(10)};
     using response = row_versions_response;
 
-    relation_file file{};
-    std::vector<lost_column> columns{};
-    std::vector<std::uint64_t> tuples{};  // block << 16 | line pointer
+    table_tuples first{};
+    std::vector<table_tuples> further{};
     std::uint64_t offset = 0;
     // Versions that were inserted by this transaction or a later one are left out.
     std::optional<std::uint32_t> first_unshared_xid{};
+    // A version that is longer than either of these comes without text. One that is estimated to
+    // exceed `limit` is not even read.
+    std::optional<std::uint64_t> limit{};
+    std::optional<std::uint64_t> room{};
 
-    void fields(auto& field) { API_FIELDS(file, columns, tuples, offset, first_unshared_xid); }
+    void fields(auto& field) {
+        first.fields(field);
+        API_FIELDS(offset, first_unshared_xid);
+        API_FIELDS_IF_SET(further, limit, room);
+    }
 };
 
 }  // namespace repld::api

@@ -1,6 +1,8 @@
 #include "lost_rows/plan.hpp"
 
 #include <openssl/sha.h>
+#include <spdlog/fmt/fmt.h>
+#include <spdlog/fmt/ranges.h>
 
 #include <algorithm>
 #include <array>
@@ -15,10 +17,6 @@ namespace {
 
 using api::key_of;
 using api::row_operation;
-
-// Of one request for present rows. The control socket limits both.
-constexpr std::size_t request_values_max = 1500;
-constexpr std::size_t request_bytes_max = std::size_t{128} << 10U;
 
 // Both sides may have created an equal row, or added the same amount.
 constexpr const char* has_lost_values =
@@ -75,81 +73,87 @@ public:
     }
 
     restore_plan plan(const present_data& present) && {
-        std::map<std::size_t, error> unchecked;
+        for (planned_row& planned : rows_)
+            if (planned.row->operation == row_operation::update && !planned.row->before)
+                planned.conflict = "the row has changed again, or its old version is unknown";
         find_new_ids();
-        for (const auto& [table, members] : by_table_) {
-            for (const std::size_t i : members)
-                if (rows_[i].row->operation == row_operation::update && !rows_[i].row->before)
-                    rows_[i].conflict = "the row has changed again, or its old version is unknown";
-            auto checked = check_table(tables_[table], members, present);
-            if (checked) checked = check_new_ids(tables_[table], members, present);
-            if (!checked) unchecked.emplace(table, checked.error());
-        }
+        check_keys(present);
+        check_new_ids(present);
         link_references();
         sort_by_keys();
         spread_conflicts();
         auto groups = form_groups(report_, rows_, order_);
-        const bool has_tables = has_tables_ || !unchecked.empty();
-        return {std::move(rows_), std::move(groups), std::move(numberings_), std::move(unchecked),
+        const bool has_tables = has_tables_ || !unchecked_.empty();
+        return {std::move(rows_), std::move(groups), std::move(numberings_), std::move(unchecked_),
                 has_tables};
     }
 
 private:
     using holders = std::map<key_values, std::string>;  // digests; empty: no row has the key
 
-    // False: the table is missing.
-    result<bool> fetch(const api::lost_table& table, const api::lost_key& key, holders& found,
-                       const present_data& present,
-                       std::optional<std::uint32_t> written_since = {}) const {
-        api::present_rows_request wanted{table.name, {}, key.columns, {}, written_since};
-        if (!written_since) wanted.first_unshared_xid = report_.first_unshared_xid;
-        for (const api::lost_column& column : table.columns) wanted.columns.push_back(column.name);
-        auto next = found.begin();
-        do {
-            auto first = next;
-            wanted.values.clear();
-            for (std::size_t bytes = 0;
-                 next != found.end() && bytes < request_bytes_max &&
-                 wanted.values.size() * (key.columns.size() + 1) < request_values_max;
-                 ++next) {
-                wanted.values.push_back(next->first);
-                for (const api::db_text& value : next->first) bytes += value.bytes.size();
-            }
-            const auto answer = present(wanted);
-            if (!answer) return answer.error();
-            if (!answer->table_exists) return false;
-            if (answer->digests.size() != wanted.values.size())
-                return error{errc::protocol, "the primary sent an invalid number of rows"};
-            for (const std::string& digest : answer->digests) (first++)->second = digest;
-        } while (next != found.end());
-        return true;
+    struct key_check {
+        std::size_t table = 0;
+        api::lost_key key{};
+        bool identifies = false;
+        holders found{};
+    };
+
+    [[nodiscard]] api::key_lookup lookup_in(std::size_t table, std::vector<std::size_t> key) const {
+        api::key_lookup wanted{tables_[table].name, {}, std::move(key)};
+        for (const api::lost_column& column : tables_[table].columns)
+            wanted.columns.push_back(column.name);
+        return wanted;
     }
 
-    result<void> check_table(const api::lost_table& table, const std::vector<std::size_t>& members,
-                             const present_data& present) {
+    [[nodiscard]] key_check check_of(std::size_t table, std::size_t number) const {
+        const std::vector<api::lost_key>& keys = tables_[table].keys;
         // An empty key only checks that the table exists.
-        const auto keys = table.keys.empty() ? std::vector<api::lost_key>(1) : table.keys;
-        for (const api::lost_key& key : keys) {
-            const bool identifies = table.has_key && &key == &keys.front();
-            holders found;
-            std::map<std::string, std::size_t> vacating;  // by the digest of the old version
-            for (const std::size_t i : members) {
-                const auto old_key = key_of(rows_[i].before, key.columns);
-                const auto new_key = key_of(rows_[i].after, key.columns);
-                if (old_key && old_key != new_key) vacating[digest_of(rows_[i].row->before)] = i;
-                if (old_key && identifies) found[*old_key];
-                if (new_key && new_key != old_key) found[*new_key];
-            }
-            const auto exists = fetch(table, key, found, present);
-            if (!exists) return exists.error();
-            has_tables_ = has_tables_ || *exists;
-            for (const std::size_t i : members) {
-                if (!*exists) rows_[i].conflict = "the table or one of its columns does not exist";
-                if (*exists && identifies) check_old_version(rows_[i], key, found);
-                if (*exists) check_new_key(i, key, found, vacating);
+        key_check check{table, keys.empty() ? api::lost_key() : keys[number],
+                        tables_[table].has_key && number == 0};
+        if (keys.empty()) return check;
+        for (const std::size_t i : by_table_.at(table)) {
+            const auto old_key = key_of(rows_[i].before, check.key.columns);
+            if (old_key && check.identifies) check.found[*old_key];
+            if (const auto new_key = rows_[i].acquired(check.key.columns)) check.found[*new_key];
+        }
+        return check;
+    }
+
+    void check_keys(const present_data& present) {
+        std::vector<key_check> checks;
+        std::vector<api::key_lookup> lookups;
+        for (const auto& [table, members] : by_table_) {
+            for (std::size_t i = 0; i == 0 || i < tables_[table].keys.size(); ++i) {
+                const key_check& check = checks.emplace_back(check_of(table, i));
+                api::key_lookup& wanted = lookups.emplace_back(lookup_in(table, check.key.columns));
+                wanted.first_unshared_xid = report_.first_unshared_xid;
+                for (const auto& entry : check.found) wanted.values.push_back(entry.first);
             }
         }
-        return {};
+        auto answers = look_up(std::move(lookups), present);
+        for (std::size_t i = 0; i < checks.size(); ++i) {
+            if (!answers[i]) unchecked_.emplace(checks[i].table, answers[i].error());
+            if (!unchecked_.contains(checks[i].table)) apply_check(checks[i], *answers[i]);
+        }
+    }
+
+    void apply_check(key_check& check, api::present_rows& answer) {
+        const std::vector<std::size_t>& members = by_table_.at(check.table);
+        if (!answer.table_exists) {
+            for (const std::size_t i : members)
+                rows_[i].conflict = "the table or one of its columns does not exist";
+            return;
+        }
+        has_tables_ = true;
+        auto digest = answer.digests.begin();
+        for (auto& entry : check.found) entry.second = std::move(*digest++);
+        std::map<std::string, std::size_t> vacating;  // by the digest of the old version
+        for (const std::size_t i : members)
+            if (rows_[i].released(check.key.columns)) vacating[digest_of(rows_[i].row->before)] = i;
+        for (const std::size_t i : members) {
+            if (check.identifies) check_old_version(rows_[i], check.key, check.found);
+            check_new_key(i, check.key, check.found, vacating);
+        }
     }
 
     static void check_old_version(planned_row& planned, const api::lost_key& key, holders& found) {
@@ -205,26 +209,41 @@ private:
             std::erase_if(planned.new_ids, [&](const auto& id) { return old_ids.contains(id); });
     }
 
-    result<void> check_new_ids(const api::lost_table& table,
-                               const std::vector<std::size_t>& members,
-                               const present_data& present) {
-        const auto key_of_id = [](std::int64_t id) { return key_values{{std::to_string(id)}}; };
-        std::map<std::size_t, holders> by_numbering;
-        for (const std::size_t i : members)
-            for (const auto& [numbering, id] : rows_[i].new_ids)
-                by_numbering[numbering][key_of_id(id)];
-        for (auto& [numbering, found] : by_numbering) {
-            const id_numbering& each = numberings_[numbering];
-            const api::lost_key key{
-                columns_named(table, {tables_[each.table].columns[each.column].name})};
-            const auto exists = fetch(table, key, found, present, report_.first_unshared_xid);
-            if (!exists) return exists.error();
+    // [previous release] Such a primary reports no id. The script checks them again anyway.
+    void check_new_ids(const present_data& present) {
+        std::map<std::size_t, std::set<std::int64_t>> by_numbering;
+        std::map<std::size_t, std::size_t> tables;  // by numbering: one that is known to exist
+        for (const planned_row& planned : rows_) {
+            if (!planned.conflict.empty() || unchecked_.contains(planned.row->table)) continue;
+            for (const auto& [numbering, id] : planned.new_ids) {
+                by_numbering[numbering].insert(id);
+                tables[numbering] = planned.row->table;
+            }
         }
-        for (const std::size_t i : members)
-            for (const auto& [numbering, id] : rows_[i].new_ids)
-                if (rows_[i].conflict.empty() && !by_numbering[numbering][key_of_id(id)].empty())
-                    rows_[i].conflict = "another row has its id now";
-        return {};
+        std::vector<api::key_lookup> lookups;
+        for (const auto& [numbering, ids] : by_numbering) {
+            const id_numbering& each = numberings_[numbering];
+            const std::size_t table = tables[numbering];
+            lookups.push_back(lookup_in(
+                table,
+                columns_named(tables_[table], {tables_[each.table].columns[each.column].name})));
+            lookups.back().written_since = report_.first_unshared_xid;
+            lookups.back().ids = fmt::to_string(fmt::join(ids, ","));
+        }
+        const auto answers = look_up(std::move(lookups), present);
+        std::set<std::pair<std::size_t, std::int64_t>> taken;
+        auto answer = answers.begin();
+        for (const auto& [numbering, table] : tables) {
+            if (*answer)
+                for (const std::int64_t id : (*answer)->taken_ids) taken.emplace(numbering, id);
+            else
+                unchecked_.emplace(table, answer->error());
+            ++answer;
+        }
+        for (planned_row& planned : rows_)
+            for (const auto& id : planned.new_ids)
+                if (planned.conflict.empty() && taken.contains(id))
+                    planned.conflict = "another row has its id now";
     }
 
     static std::vector<std::size_t> columns_named(const api::lost_table& table,
@@ -335,6 +354,7 @@ private:
     std::vector<std::size_t> order_;
     std::vector<id_numbering> numberings_;
     std::set<std::pair<std::uint32_t, std::uint32_t>> left_deleted_;  // as deleted_parents
+    std::map<std::size_t, error> unchecked_;
     bool has_tables_ = false;
 };
 

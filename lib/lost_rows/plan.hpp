@@ -2,13 +2,13 @@
 // be restored. Pure: a function supplies the present data.
 #pragma once
 
-#include <functional>
 #include <map>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "api/lost_values.hpp"
+#include "lost_rows/lookups.hpp"
 
 namespace repld::lost_rows {
 
@@ -60,9 +60,6 @@ struct restore_plan {
     std::map<std::size_t, error> unchecked;  // by table: why its present rows could not be read
     bool has_tables = false;                 // one of them exists, or may
 };
-
-using present_data =
-    std::function<result<api::present_rows_response>(const api::present_rows_request&)>;
 
 // The plan points into `rows`. Precondition: one of them is of that database.
 [[nodiscard]] restore_plan plan_restore(const api::lost_report& report,

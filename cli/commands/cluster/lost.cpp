@@ -70,6 +70,10 @@ public:
             if (!row || row->table >= incident.report.tables.size()) return damaged;
             all.push_back(std::move(*row));
         }
+        // Small rows are saved first.
+        std::ranges::stable_sort(all, [](const auto& a, const auto& b) {
+            return std::tie(a.table, a.committed_at) < std::tie(b.table, b.committed_at);
+        });
         return all;
     }
 

@@ -21,7 +21,8 @@ task<void> deleted_parent_finder::add_to(api::lost_report& report,
     for (const auto& [parent, keys] : released_) {
         const auto table = with_omissions_.find(parent.first);
         if (table == with_omissions_.end()) continue;
-        api::present_rows_request wanted{table->second, parent.second};
+        api::present_rows_request request{{table->second, parent.second}};
+        api::key_lookup& wanted = request.first;
         wanted.key.resize(parent.second.size());
         std::iota(wanted.key.begin(), wanted.key.end(), 0);
         wanted.written_since = 0;
@@ -30,10 +31,10 @@ task<void> deleted_parent_finder::add_to(api::lost_report& report,
             for (wanted.values.clear(); next != keys.end() && wanted.values.size() < keys_per_query;
                  ++next)
                 wanted.values.push_back(next->first);
-            const auto found = co_await former_primary.find_present(wanted);
+            const auto found = co_await former_primary.find_present(request);
             // In doubt the parent is gone.
             for (std::size_t i = 0; i < wanted.values.size(); ++i)
-                if (!found || i >= found->digests.size() || found->digests[i].empty())
+                if (!found || i >= found->first.digests.size() || found->first.digests[i].empty())
                     transactions.merge(std::set(keys.at(wanted.values[i])));
         }
         for (const std::uint32_t xid : transactions)

@@ -386,7 +386,27 @@ private:
             for (std::size_t i = 0; i < wanted.relations.size(); ++i)
                 identities_[wanted.relations[i]] = answer->relations[i];
         }
+        co_await make_room_for_rows();
         co_return result<void>();
+    }
+
+    // The TOAST chunks of large values must not crowd out the rows that follow them.
+    task<void> make_room_for_rows() {
+        bool crowded = false;
+        for (const auto& [file, relation] : changes_.relations) {
+            if (identities_.at(file).kind != api::relation_kind::ignored)
+                crowded = crowded || relation.skipped > 0;
+            else if (!relation.rows.empty())
+                wal_.untracked.insert(file);
+        }
+        if (!crowded || wal_.untracked.empty()) co_return;
+        auto found = co_await worker_.run(async::job(find_changes_of, wal_, lost_), scan_limit());
+        // A search for earlier WAL that ran out of time would find less.
+        if (found && found->incomplete == changes_.incomplete &&
+            found->first_unshared_xid == changes_.first_unshared_xid &&
+            std::ranges::equal(found->relations, identities_,
+                               [](const auto& a, const auto& b) { return a.first == b.first; }))
+            changes_ = std::move(*found);
     }
 
     [[nodiscard]] bool needs_server() const {
@@ -475,11 +495,8 @@ private:
         c.last_deadline = begun_ + transfer_factor * settings_.lost_rows_timeout;
         c.primary_unusable = co_await why_no_old_versions();
         row_collector collector(std::move(c), reader);
-        for (const api::relation_file& file : tables) {
-            co_await collector.add_table(file, identities_.at(file), changes_.relations.at(file));
-            handled_.insert(file);
-        }
-        co_await collector.add_deleted_parents();
+        co_await collector.add_tables(tables, identities_, changes_);
+        handled_.insert(tables.begin(), tables.end());
         co_return result<void>();
     }
 

@@ -2,6 +2,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "async/delay.hpp"
 #include "features/lost_rows/extraction.hpp"
 #include "features/lost_rows/report_store.hpp"
 #include "features/lost_rows/table_reader.hpp"
@@ -15,6 +16,8 @@ namespace repld::lost {
 namespace {
 
 constexpr duration expiry_interval = std::chrono::minutes(1);
+// DROP DATABASE waits five seconds for other sessions to end.
+constexpr duration reader_idle_limit = std::chrono::seconds(3);
 
 std::optional<error> check_access(const node_services& s, const request_context& context) {
     const member* const caller = s.cluster.find(context.from);
@@ -108,39 +111,77 @@ task<api::reply_to<api::lost_file_request>> serve_file(node_services s,
         postgres::file_limit);
 }
 
-result<table_reader> local_reader(const node_services& s, const request_context& context,
-                                  const api::command_spec& command) {
-    if (auto refusal = check_access(s, context)) return std::move(*refusal);
-    if (!s.cluster.leads())
-        return error{errc::unreachable, fmt::format("node {} is not the primary",
-                                                    s.cluster.quoted_name(s.cluster.id()))};
-    auto login = postgres::conninfo::parse(s.host.conninfo.own_session());
-    if (!login) return login.error();
-    // Fails before the caller gives up, so that it learns why.
-    const boot_time deadline = platform::boot_now() + command.limit - std::chrono::seconds(1);
-    return table_reader(std::move(*login), metadata_database(s.host), deadline);
-}
+// A rejoin or a script takes many requests, so each caller's session stays open for a moment.
+class reader_pool : public std::enable_shared_from_this<reader_pool> {
+public:
+    using loan = std::shared_ptr<table_reader>;
+
+    result<loan> borrow(const node_services& s, const request_context& context,
+                        const api::command_spec& command) {
+        if (auto refusal = check_access(s, context)) return std::move(*refusal);
+        if (!s.cluster.leads())
+            return error{errc::unreachable, fmt::format("node {} is not the primary",
+                                                        s.cluster.quoted_name(s.cluster.id()))};
+        // Fails before the caller gives up, so that it learns why.
+        const boot_time deadline = platform::boot_now() + command.limit - std::chrono::seconds(1);
+        if (loan reader = std::move(idle_[context.from].reader)) {
+            reader->set_deadline(deadline);
+            reader->forget_other_databases();
+            return reader;
+        }
+        auto login = postgres::conninfo::parse(s.host.conninfo.own_session());
+        if (!login) return login.error();
+        return std::make_shared<table_reader>(std::move(*login), metadata_database(s.host),
+                                              deadline);
+    }
+
+    void give_back(const node_services& s, node_id caller, loan reader) {
+        idle_[caller] = {std::move(reader), ++returns_};
+        async::spawn(s.host.loop.get_executor(), close_later(weak_from_this(), caller, returns_));
+    }
+
+private:
+    struct idle_reader {
+        loan reader{};
+        std::uint64_t number = 0;
+    };
+
+    static task<void> close_later(std::weak_ptr<reader_pool> owner, node_id caller,
+                                  std::uint64_t number) {
+        co_await async::delay(reader_idle_limit);
+        if (const auto pool = owner.lock(); pool && pool->idle_[caller].number == number)
+            pool->idle_.erase(caller);
+    }
+
+    std::map<node_id, idle_reader> idle_;
+    std::uint64_t returns_ = 0;
+};
+using shared_readers = std::shared_ptr<reader_pool>;
 
 task<api::reply_to<api::present_rows_request>> serve_present_rows(node_services s,
+                                                                  shared_readers readers,
                                                                   api::present_rows_request wanted,
                                                                   request_context context) {
     if (auto refusal = check_access(s, context)) co_return std::move(*refusal);
     if (context.from == 0 && !s.cluster.leads() && s.cluster.leader() != 0)
         co_return co_await s.peers.call(s.cluster.leader(), wanted);
-    auto reader = local_reader(s, context, api::present_rows_request::command);
+    const auto reader = readers->borrow(s, context, api::present_rows_request::command);
     if (!reader) co_return reader.error();
-    co_return co_await reader->find_present(wanted);
+    auto found = co_await (*reader)->find_present(wanted);
+    readers->give_back(s, context.from, *reader);
+    co_return found;
 }
 
-task<result<api::lost_lookup_response>> serve_lookup(node_services s,
+task<result<api::lost_lookup_response>> serve_lookup(node_services s, shared_readers readers,
                                                      api::lost_lookup_request wanted,
                                                      request_context context) {
-    auto reader = local_reader(s, context, api::lost_lookup_request::command);
+    const auto reader = readers->borrow(s, context, api::lost_lookup_request::command);
     if (!reader) co_return reader.error();
-    auto relations = co_await reader->identify(std::move(wanted.relations));
+    auto relations = co_await (*reader)->identify(std::move(wanted.relations));
     if (!relations) co_return relations.error();
-    auto prepared = co_await reader->outcomes(std::move(wanted.prepared));
+    auto prepared = co_await (*reader)->outcomes(std::move(wanted.prepared));
     if (!prepared) co_return prepared.error();
+    readers->give_back(s, context.from, *reader);
     co_return api::lost_lookup_response{std::move(*relations), std::move(*prepared)};
 }
 
@@ -152,14 +193,16 @@ bool may_be_rejoining(const node_services& s, node_id peer) {
     return true;
 }
 
-task<result<api::row_versions_response>> serve_versions(node_services s,
+task<result<api::row_versions_response>> serve_versions(node_services s, shared_readers readers,
                                                         api::row_versions_request wanted,
                                                         request_context context) {
-    auto reader = local_reader(s, context, api::row_versions_request::command);
+    const auto reader = readers->borrow(s, context, api::row_versions_request::command);
     if (!reader) co_return reader.error();
     if (!may_be_rejoining(s, context.from))
         co_return error{errc::refused, "row versions are sent only to a node that is rejoining"};
-    co_return co_await reader->read_versions(wanted);
+    auto found = co_await (*reader)->read_versions(wanted);
+    readers->give_back(s, context.from, *reader);
+    co_return found;
 }
 
 task<void> expire_once(node_services s) {
@@ -171,9 +214,10 @@ task<void> expire_once(node_services s) {
 void add_lost_commands(command_table& table, const node_services& services) {
     table.add<api::lost_list_request>(list_reports, services);
     table.add<api::lost_file_request>(serve_file, services);
-    table.add<api::present_rows_request>(serve_present_rows, services);
-    table.add<api::lost_lookup_request>(serve_lookup, services);
-    table.add<api::row_versions_request>(serve_versions, services);
+    const auto readers = std::make_shared<reader_pool>();
+    table.add<api::present_rows_request>(serve_present_rows, services, readers);
+    table.add<api::lost_lookup_request>(serve_lookup, services, readers);
+    table.add<api::row_versions_request>(serve_versions, services, readers);
 }
 
 void add_expiry_job(scheduler& jobs, const node_services& services) {

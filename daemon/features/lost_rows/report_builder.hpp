@@ -48,37 +48,59 @@ public:
     row_collector(context c, table_reader& former_primary)
         : c_(std::move(c)), former_primary_(former_primary) {}
 
-    // Afterwards every row of `changes` is either in the report or counted in an omission.
-    task<void> add_table(api::relation_file file, const api::relation_identity& identity,
-                         const relation_changes& changes);
-    // After the last table.
-    task<void> add_deleted_parents() { return parents_.add_to(c_.report, former_primary_); }
+    // Afterwards every row of these tables is either in the report or counted in an omission. Small
+    // rows are saved first, whatever their table. Precondition: `files` is sorted.
+    task<void> add_tables(std::vector<api::relation_file> files,
+                          const relation_identities& identities, const lost_changes& changes);
 
 private:
     enum class side { before, after };
     using versions = std::vector<std::optional<api::row_version>>;
 
-    task<result<versions>> read(side which, std::span<const row_change> rows);
-    task<result<api::row_versions_response>> read_piece(side which,
-                                                        const api::row_versions_request& wanted);
-    // Returns how many of the first rows it has dealt with.
-    task<result<std::size_t>> add_batch(std::span<const row_change> rows);
-    // Nothing: the row was omitted, or has not changed in the end.
-    std::optional<api::lost_row> make_row(const row_change& change,
+    struct collected_table {
+        api::relation_file file{};
+        api::lost_table table{};
+        std::string no_old_versions{};          // why the primary is not asked about this one
+        std::optional<std::size_t> position{};  // in the report
+    };
+    struct pending_row {
+        std::size_t table = 0;  // in tables_
+        row_change change{};
+    };
+    using row_span = std::span<const pending_row>;
+
+    task<void> describe(std::span<collected_table> tables, const relation_identities& identities,
+                        const lost_changes& changes);
+    void enqueue(std::size_t table, const api::relation_identity& identity,
+                 const relation_changes& changes);
+    task<void> add_rows(row_span rows, std::uint64_t limit);
+    // Returns how many of the first rows it has dealt with. An error concerns the first table.
+    task<result<std::size_t>> add_batch(row_span rows, std::uint64_t limit);
+    // `tuples`: one for each row; 0: none is needed. Returns versions for at least the first row.
+    task<result<versions>> read(side which, row_span rows, std::vector<tuple_id> tuples,
+                                std::uint64_t limit);
+    task<result<versions>> ask(side which, collected_table& first,
+                               const api::row_versions_request& wanted);
+    task<result<void>> complete(side which, collected_table& table,
+                                api::row_versions_request wanted,
+                                std::optional<api::row_version>& version);
+    // Nothing: the row was omitted or postponed, or has not changed in the end.
+    std::optional<api::lost_row> make_row(const pending_row& pending, std::uint64_t limit,
                                           std::optional<api::row_version> before,
                                           std::optional<api::row_version> after);
-    std::vector<row_change> reportable_rows(const api::relation_identity& identity,
-                                            const relation_changes& changes);
-    void omit(api::omission_kind kind, std::span<const row_change> rows,
-              const std::string& detail = {});
+    task<void> save(std::vector<api::lost_row> rows, std::vector<pending_row> sources);
+    void omit(api::omission_kind kind, const api::lost_table& table,
+              std::span<const row_change> rows, const std::string& detail = {});
+    void omit(api::omission_kind kind, row_span rows, const std::string& detail = {});
+    [[nodiscard]] const std::string& why_no_old_versions(const collected_table& table) const;
+    [[nodiscard]] std::uint64_t room() const;
 
     context c_;
     table_reader& former_primary_;
     deleted_parent_finder parents_;
-    // Of the current table.
-    api::relation_file file_{};
-    api::lost_table table_{};
-    std::string no_old_versions_;  // why the primary is not asked
+    std::vector<collected_table> tables_;
+    // By the size that their versions do not exceed, as far as that is known.
+    std::map<std::uint64_t, std::vector<pending_row>> queues_;
 };
 
 }  // namespace repld::lost

@@ -309,6 +309,7 @@ private:
         if (!parts.file) return;
         tracked_relation& relation = relations_[*parts.file];
         relation.changes.commits.insert(commit_);
+        if (wal_.untracked.contains(*parts.file)) return;
         byte_reader in(parts.main_data);
         if (inserts) replace(relation, 0, tuple_at(parts.block, in.take<std::uint16_t>()));
         if (deletes) {

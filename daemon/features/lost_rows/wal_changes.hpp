@@ -28,6 +28,7 @@ struct wal_source {
     std::size_t entries_max = 0;  // bounds the transactions and the rows held in memory
     std::function<bool()> out_of_time{};
     std::function<bool()> stop_going_back{};
+    std::set<api::relation_file> untracked{};  // their rows are not listed
 };
 
 struct commit {

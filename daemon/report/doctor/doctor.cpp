@@ -7,7 +7,6 @@
 #include <algorithm>
 
 #include "api/node_status.hpp"
-#include "async/delay.hpp"
 #include "features/lost_rows/unsaved_tables.hpp"
 #include "features/parameters/diff.hpp"
 #include "features/poolers/pooled_server.hpp"
@@ -18,6 +17,7 @@
 #include "node/unprotected.hpp"
 #include "platform/boottime.hpp"
 #include "policy/advice.hpp"
+#include "report/doctor/clock_survey.hpp"
 #include "report/doctor/connections.hpp"
 #include "report/doctor/doctor_checks.hpp"
 #include "report/status/server_inquiry.hpp"
@@ -37,9 +37,6 @@ constexpr duration switchover_patience = std::chrono::seconds(1);
 constexpr duration disk_facts_limit = std::chrono::seconds(3);
 constexpr duration service_command_limit = std::chrono::seconds(2);
 constexpr duration node_report_limit = std::chrono::seconds(12);
-constexpr duration clock_limit = std::chrono::seconds(2);
-// A shorter time does not show the rate of a clock.
-constexpr duration clock_span = std::chrono::milliseconds(1500);
 
 // --- this node's report: each collector fills in its own members --------------------------------
 
@@ -81,7 +78,10 @@ task<bool> collect_connections(const doctor_context& c, api::node_report& report
 
 task<bool> collect_unsaved_tables(const doctor_context& c, api::node_report& report) {
     const node_services& services = c;
-    report.unsaved_tables = co_await lost::find_unsaved_tables(services);
+    if (auto survey = co_await lost::find_unsaved_tables(services)) {
+        report.unsaved_tables = std::move(survey->tables);
+        report.unsaved_unchecked = std::move(survey->unchecked);
+    }
     co_return true;
 }
 
@@ -128,22 +128,6 @@ task<api::reply<api::node_report>> make_node_report(const doctor_context& c) {
 
 // --- `doctor` -----------------------------------------------------------------------------------
 
-task<std::optional<clock_sample>> sample_clock(peer_service& peers, node_id id) {
-    const api::clock_request request;
-    const boot_time sent = platform::boot_now();
-    const auto reply = co_await peers.call(id, request, clock_limit);
-    if (!reply) co_return std::nullopt;
-    co_return clock_sample{sent, platform::boot_now(), reply->boottime};
-}
-
-task<std::vector<std::optional<clock_sample>>> sample_clocks(peer_service& peers,
-                                                             const std::vector<node_id>& ids) {
-    std::vector<task<std::optional<clock_sample>>> calls;
-    calls.reserve(ids.size());
-    for (const node_id id : ids) calls.push_back(sample_clock(peers, id));
-    return all_of(std::move(calls));
-}
-
 api::cluster_report full_report(const doctor_context& c) {
     auto shown = c.status.show_all();
     return shown ? std::move(*shown) : api::cluster_report();
@@ -184,8 +168,8 @@ task<api::reply<api::doctor_response>> run_doctor(const doctor_context& c) {
     std::vector<node_id> others;
     for (const member& m : state.members)
         if (m.id != c.cluster.id()) others.push_back(m.id);
-    const auto clocks_before = co_await sample_clocks(c.peers, others);
-    const boot_time span_end = platform::boot_now() + clock_span;
+    clock_survey clocks(c.peers, state.settings.clock_drift_max_ppm);
+    co_await clocks.begin(others);
     std::vector<task<api::reply<api::node_report>>> calls;
     for (const member& m : state.members)
         calls.push_back(m.id == c.cluster.id()
@@ -194,8 +178,6 @@ task<api::reply<api::doctor_response>> run_doctor(const doctor_context& c) {
     auto replies = co_await all_of(std::move(calls));
     const node_services& services = c;
     auto differences = co_await difference_findings(services);
-    co_await async::delay(span_end - platform::boot_now());
-    const auto clocks_after = co_await sample_clocks(c.peers, others);
 
     doctor_view view;
     view.state = &state;
@@ -205,9 +187,9 @@ task<api::reply<api::doctor_response>> run_doctor(const doctor_context& c) {
         else
             view.failures[state.members[i].id] = replies[i].error().message;
     }
-    for (std::size_t i = 0; i < others.size(); ++i)
-        if (const auto& before = clocks_before[i], &after = clocks_after[i]; before && after)
-            if (const auto rate = rate_between(*before, *after)) view.clocks[others[i]] = *rate;
+    view.clocks = co_await clocks.finish();
+    for (const node_id id : others)
+        if (!view.clocks.contains(id)) view.unmeasured_clocks.insert(id);
     view.leader = c.cluster.leader();
     view.differences = std::move(differences);
     co_await c.peers.refresh_statuses();

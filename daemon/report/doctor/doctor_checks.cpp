@@ -22,7 +22,7 @@ namespace repld {
 namespace {
 
 constexpr std::uint64_t state_bytes_least = 16ULL * 1024 * 1024;
-// A shorter time cannot reveal a drift of 1 %.
+// Samples that are less far apart count only if their round trips are much shorter still.
 constexpr duration rate_span_least = std::chrono::milliseconds(500);
 
 // --- the cluster --------------------------------------------------------------------------------
@@ -184,6 +184,9 @@ void check_clock_jumps(const examined_node& n, finding_sink& out) {
 
 // R8 allows each clock to drift by clock_drift_max, so two clocks may differ by twice that.
 void check_clock_rate(const examined_node& n, finding_sink& out) {
+    if (n.view.unmeasured_clocks.contains(n.node.id))
+        return out.warning(cause_id::clock_rate, "not checked: the node did not answer in time",
+                           "Run \"replctl doctor\" again.");
     if (!n.view.clocks.contains(n.node.id)) return;
     const auto [slowest, fastest] = n.view.clocks.at(n.node.id);
     const double drift = static_cast<double>(n.state().settings.clock_drift_max_ppm) / 1e6;
@@ -534,7 +537,9 @@ std::optional<clock_rate> rate_between(const clock_sample& first, const clock_sa
     const auto least = static_cast<double>((second.sent - first.received).count());
     const auto most = static_cast<double>((second.received - first.sent).count());
     const auto theirs = static_cast<double>((second.theirs - first.theirs).count());
-    if (least < static_cast<double>(rate_span_least.count()) || theirs <= 0) return std::nullopt;
+    const double needed =
+        std::min(static_cast<double>(rate_span_least.count()), 10 * (most - least));
+    if (least <= needed || theirs <= 0) return std::nullopt;
     return clock_rate{theirs / most, theirs / least};
 }
 

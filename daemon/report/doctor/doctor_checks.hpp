@@ -37,6 +37,7 @@ struct doctor_view {
     std::map<node_id, api::node_report> reports;
     std::map<node_id, std::string> failures;  // why a node has no report
     std::map<node_id, clock_rate> clocks;
+    node_set unmeasured_clocks{};
     std::vector<diagnostic> warnings;       // of `cluster show`, with their consequences
     std::vector<diagnostic> differences{};  // of `cluster diff`
     std::map<node_id, std::string> unprotected{};

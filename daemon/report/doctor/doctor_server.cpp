@@ -173,8 +173,14 @@ void check_slot_advance(const examined_node& n, finding_sink& out) {
 
 void check_lost_rows(const examined_node& n, finding_sink& out) {
     if (!n.report.unsaved_tables) return;
-    if (n.report.unsaved_tables->empty())
-        return out.ok(cause_id::lost_rows, "the rows that a failover discards could be saved");
+    if (!n.report.unsaved_unchecked.empty())
+        out.warning(cause_id::lost_rows,
+                    fmt::format("not checked for tables whose lost rows could not be saved: {}",
+                                n.report.unsaved_unchecked),
+                    "Each run of \"replctl doctor\" begins with another database.");
+    else if (n.report.unsaved_tables->empty())
+        out.ok(cause_id::lost_rows, "the rows that a failover discards could be saved");
+    if (n.report.unsaved_tables->empty()) return;
     out.report(cause_id::lost_rows,
                fmt::format("after a failover, lost rows could not be saved for: {}",
                            fmt::join(*n.report.unsaved_tables, "; ")),
