@@ -70,6 +70,13 @@ class Docs(RuleTest):
         self.write("docs/a.md", "`lib/net/tls.hpp` `net/gone.hpp` `../lib/net`\n`lib/gone` `tests/x.py -k y`\n")
         self.assertEqual(self.found(rules_docs.paths_in_prose_exist), ["docs/a.md:2"] * 2)
 
+    def test_pages_that_programs_print(self):
+        self.write("docs/a.md", "## Two words\n")
+        self.write("cli/good.cpp", 'say("See \\"Two "\n    "words\\" in docs/a.md.");\n')
+        self.write("cli/heading.cpp", 'say("See \\"Other "\n    "words\\" in docs/a.md.");\n')
+        self.write("cli/page.cpp", 'say("See docs/b.md.");\n')
+        self.assertEqual(self.found(rules_docs.printed_pages_exist), ["cli/heading.cpp:2", "cli/page.cpp:1"])
+
 
 class Book(RuleTest):
     def setUp(self):

@@ -3,7 +3,7 @@ import fnmatch
 import posixpath
 import re
 
-from tree import SOURCES, Finding
+from tree import CPP, SOURCES, Finding
 
 FENCE = re.compile(r"^\s*(```|~~~)")
 LINK = re.compile(r"\[[^\]]*\]\((?P<target>[^)\s]+)\)")
@@ -11,6 +11,7 @@ CODE = re.compile(r"`([^`]+)`")
 OURS = re.compile(r"^(?:\.\./|lib/|daemon/|cli/|tests/|docs/|docker/|config/|systemd/)[\w./*-]+$")
 FILE_COLUMNS = {"file", "files", "folder"}
 NAME = re.compile(r"[\w./*-]+")
+PRINTED = re.compile(r'(?:"(?P<heading>[^"\n]+)" in )?(?P<page>docs/[\w/-]+\.md)')
 PROGRAMS = ("lib/", "daemon/", "cli/")
 
 
@@ -105,6 +106,20 @@ def paths_in_prose_exist(tree):
                     yield Finding(path, line, "dead-name", f'"{name}" does not exist')
 
 
+def printed_pages_exist(tree):
+    """A page that a program names exists, and has the heading that is quoted before it."""
+    for path in tree.having(CPP, PROGRAMS):
+        source = tree.text(path)
+        joined = re.sub(r'"\s+"(?=[^;,)])', "", source).replace('\\"', '"')
+        for match in PRINTED.finditer(joined):
+            page, heading = match["page"], match["heading"]
+            line = source.count("\n", 0, source.find(page)) + 1
+            if not tree.exists(page):
+                yield Finding(path, line, "dead-page", f'"{page}" does not exist')
+            elif heading and heading not in (text.lstrip("# ") for _, text in prose(tree, page) if text.startswith("#")):
+                yield Finding(path, line, "dead-page", f'"{page}" has no heading "{heading}"')
+
+
 def examples_are_run(tree):
     """A test names the section of each code block in the manual (tests/lab/manual.py), unless it is marked as text."""
     tests = "\n".join(text for path in tree.having([".py"], ["tests/"]) for _, text in tree.lines(path))
@@ -122,4 +137,4 @@ def examples_are_run(tree):
 
 
 RULES = [folders_have_readme, links_lead_somewhere, tables_name_what_exists, sources_have_a_row, paths_in_prose_exist,
-         examples_are_run]
+         printed_pages_exist, examples_are_run]
