@@ -5,6 +5,7 @@
 #include "core/ranking.hpp"
 #include "core/spans.hpp"
 #include "core/units.hpp"
+#include "features/security/access_keeper.hpp"
 #include "node/limits.hpp"
 #include "policy/advice.hpp"
 #include "protocol/base64.hpp"
@@ -226,6 +227,8 @@ task<promotion_reply> run_force_quorum(const promotion_context& ctx,
                                      force_consequences(*cluster.state(), *lost)};
     response.lost = *named;
     add_archive_consequence(ctx, response);
+    for (const std::string& advice : ctx.access.removal_advice())
+        response.consequences.push_back(fmt::format("Afterwards, {}.", advice));
     if (request.dry_run) {
         response.text = fmt::format("would start an election without {}", *lost);
         co_return response;

@@ -7,12 +7,14 @@
 
 namespace repld {
 
+class access_keeper;
 class server_host;
 
 struct promotion_context : node_services {
     server_host* wal_source;  // null on a witness
     // Resets failover_limit on all nodes.
     std::function<task<void>()> acknowledge_failovers;
+    const access_keeper& access;
 };
 
 void add_promotion_commands(command_table& table, const promotion_context& ctx);

@@ -6,6 +6,7 @@
 
 #include "config/endpoint.hpp"
 #include "core/release.hpp"
+#include "features/security/retired_keys.hpp"
 #include "fence_command.hpp"
 #include "halt_point.hpp"
 #include "platform/host.hpp"
@@ -62,6 +63,10 @@ std::function<void(const action&)> halting() {
     auto point = std::make_shared<halt_point>();
     if (!point->on()) return {};
     return [point](const action& a) { point->before(a); };
+}
+
+task<json> refuse_retired_client() {
+    co_return api::encode_failure(retired_key_refusal());
 }
 
 }  // namespace
@@ -162,7 +167,26 @@ net::mesh_callbacks local_node::callbacks_for(const node_hooks& hooks) {
     };
     calls.keys = [this](std::string_view identity) { return proofs.secret_called(identity); };
     calls.admit = [this](const net::hello& caller, const net::link_origin& origin) {
-        return admit(caller, origin);
+        auto admitted = admit(caller, origin);
+        if (admitted && proofs.secrets().is_retired(origin.psk_identity))
+            admitted = retired_key_refusal(core.core().durable(), caller);
+        return admitted;
+    };
+    calls.former_keys = [this] { return proofs.secrets().retired_keys(); };
+    calls.notice_for = [this](const net::link_origin& origin) {
+        return proofs.secrets().is_retired(origin.psk_identity)
+                   ? notice_for_former_members(core.core().durable())
+                   : json();
+    };
+    calls.on_notice = [this](const net::hello& sender, const net::link_origin& origin) {
+        const host_secrets& secrets = proofs.secrets();
+        const bool retired = secrets.is_retired(origin.psk_identity);
+        if (!retired && std::ranges::count(secrets.accepted_keys(), origin.psk_identity) == 0)
+            return;  // a join token or a certificate
+        if (auto news = read_notice(core.core().durable(), sender, retired))
+            asio::post(loop, [this, news = std::move(*news), alive = std::weak_ptr(alive_)] {
+                if (!alive.expired()) core.feed(news);
+            });
     };
     calls.on_message = [this, on = hooks.on_message](node_id from, const json& body) {
         on(from, body);
@@ -179,7 +203,14 @@ net::mesh_callbacks local_node::callbacks_for(const node_hooks& hooks) {
         if (std::max(time, core.core().speeds().round_trip(to)) >= pace::long_link)
             core.feed(link_measured{to, time});
     };
-    calls.on_request = hooks.answer;
+    calls.on_request = [this, on = hooks.answer](json request, net::request_origin origin,
+                                                 net::progress_sink progress) {
+        // A client may have connected before its key was retired.
+        if (origin.from == net::request_origin::channel::client &&
+            proofs.secrets().is_retired(origin.psk_identity))
+            return refuse_retired_client();
+        return on(std::move(request), std::move(origin), std::move(progress));
+    };
     calls.log = log_sink_of(log);
     return calls;
 }

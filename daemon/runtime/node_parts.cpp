@@ -10,7 +10,6 @@
 #include "features/probes/limit_overrides.hpp"
 #include "features/probes/reconnect.hpp"
 #include "features/remote/remote_commands.hpp"
-#include "features/security/secret_commands.hpp"
 #include "halt_point.hpp"
 #include "operations/abort.hpp"
 #include "operations/control/control.hpp"
@@ -108,8 +107,7 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
     add_remote_commands(commands, services, requests);
     concern_sources.emplace_back(
         [this](duration limit) { return difference_concerns(services, limit); });
-    add_secret_commands(commands, {services.cluster, services.peers, services.events, services.host,
-                                   proofs, secret_changes, [this] { login.soon(); }});
+    access.add_commands(commands);
     clients.add_commands(commands);
     slots.add_commands(commands);
     concern_sources.emplace_back(
@@ -145,12 +143,12 @@ void node_parts::add_cluster_commands() {
     reservation.add_commands(commands);
     add_create_command(commands, creation);
     add_member_commands(commands, services);
-    add_leave_command(commands, {services, proofs, slots, peers, joining, pause});
+    add_leave_command(commands, {services, proofs, slots, peers, joining, pause, access});
     add_dissolve_commands(commands, {services, proofs, slots, peers, joining, operations});
     add_import_command(commands, {services, slots});
     add_join_commands(commands,
                       {services, proofs, secret_changes, peers, joining, rejoining.copies});
-    add_admission_commands(commands, {services, proofs, slots});
+    add_admission_commands(commands, {services, proofs, slots, access});
     add_pause_commands(commands, services, operations);
     add_abort_commands(commands, {services.cluster, services.peers, services.events, operations,
                                   asked, [this] { return trial.cancel_measurement(); },
@@ -160,7 +158,7 @@ void node_parts::add_cluster_commands() {
     lost::add_lost_commands(commands, services);
     add_switchover_commands(commands, switching);
     add_restart_command(commands, switching);
-    add_promotion_commands(commands, {services, tasks, acknowledge});
+    add_promotion_commands(commands, {services, tasks, acknowledge, access});
     const auto findings = [this] {
         auto shown = status.show();
         return shown ? std::move(shown->warnings) : std::vector<diagnostic>();
@@ -195,6 +193,7 @@ void node_parts::add_jobs() {
               .interval = [this] { return services.cluster.interval(); },
               .run = at_once([this] { peers.check_refusals(); })});
     metadata.add_jobs(jobs);
+    access.add_jobs(jobs);
     lost::add_expiry_job(jobs, services);
     add_memory_job(jobs, services);
     extractor->add_jobs(jobs);
@@ -234,6 +233,17 @@ void node_parts::stop_jobs() {
     http.stop();
     listening.stop();
     changes.notify();
+}
+
+// R60: a link outlasts the key that it was made with, so those of other hosts than members end
+// here.
+void node_parts::after_new_key() {
+    files.soon();
+    for (const net::link_status& link : mesh.links()) {
+        const member* known = services.cluster.find(link.peer);
+        if (link.up && (known == nullptr || known->identity != link.remote.identity))
+            mesh.dismiss(link.peer);
+    }
 }
 
 // What cannot be read may need it.

@@ -18,6 +18,7 @@
 #include "features/probes/login.hpp"
 #include "features/probes/trials.hpp"
 #include "features/probes/upstream.hpp"
+#include "features/security/access_keeper.hpp"
 #include "features/security/secret_changes.hpp"
 #include "features/slots/foreign_slots.hpp"
 #include "features/slots/slots.hpp"
@@ -102,6 +103,8 @@ public:
     listener listening;
     file_watch files;
     login_watch login;
+    access_keeper access{
+        {services, proofs, secret_changes, [this] { login.soon(); }, [this] { after_new_key(); }}};
     const upgrade_context upgrading{services, operations, poolers, rejoining, upgrade_programs};
     major_upgrade upgrade;
     standby_upgrade after_upgrade;
@@ -112,6 +115,7 @@ public:
 private:
     void add_cluster_commands();
     void add_jobs();
+    void after_new_key();
 };
 
 }  // namespace repld

@@ -131,6 +131,7 @@ constexpr cause_traits rows[] = {
     {cause_id::role, "role", critical, {}, {out_of_service}},
     {cause_id::room, "room", critical},
     {cause_id::schema, "schema", critical},
+    {cause_id::secrets, "secrets", warning},
     {cause_id::server,
      "server",
      critical,

@@ -116,6 +116,7 @@ enum class cause_id {
     role,
     room,
     schema,
+    secrets,
     server,
     server_log,
     server_task,

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "api/diagnostic.hpp"
+#include "api/secret_record.hpp"
 #include "api/server_facts.hpp"
 #include "core/readiness.hpp"
 #include "core/types.hpp"
@@ -199,11 +200,15 @@ struct credential_facts {
     std::string file{};
     std::int64_t seconds_left = 0;
     std::int64_t lifetime_seconds = 0;
+    // Nothing: the node has no such secret, or does not tell.
+    std::optional<secret_origin> key_origin{};
+    std::optional<secret_origin> password_origin{};
 
     [[nodiscard]] bool has_certificate() const { return !expires.empty(); }
     [[nodiscard]] bool has_expired() const { return has_certificate() && seconds_left <= 0; }
     void fields(auto& field) {
         API_FIELDS(has_key, linked_by_key);
+        API_FIELDS_IF_SET(key_origin, password_origin);
         field.if_set("ends", expires);
         if (!has_certificate()) return;
         API_FIELDS(file, lifetime_seconds);

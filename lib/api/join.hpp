@@ -86,6 +86,8 @@ struct admission {
 
     std::string key{};                      // empty in a dry run
     std::optional<std::string> key_name{};  // empty: the cluster has no key; nothing: not known
+    std::vector<std::string> retired_keys{};  // their names
+    std::vector<std::string> notices{};
     std::string certificate{};
     std::optional<std::string> role{};
     std::optional<std::string> password{};
@@ -100,7 +102,7 @@ struct admission {
     void fields(auto& field) {
         API_FIELDS(history);
         API_FIELDS_IF_SET(data_identifier, upstream, key_name, certificate, role, password, source,
-                          source_conninfo, copied_settings, no_copy, files);
+                          source_conninfo, copied_settings, no_copy, files, retired_keys, notices);
         field.required("cluster", cluster);
         field.required("system_identifier", system_identifier);
         field.required("leader", leader);

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "api/command.hpp"
+#include "api/secret_record.hpp"
 
 namespace repld::api {
 
@@ -76,11 +77,45 @@ struct rotation_step_request {
     std::string key{};
     std::string role{};
     std::string password{};
+    std::optional<secret_record> record{};  // stored before the step
+    // With use_password: the role's sessions from these numeric addresses are terminated.
+    std::vector<std::string> disconnect{};
 
     void fields(auto& field) {
-        API_FIELDS_IF_SET(key, role, password);
+        API_FIELDS_IF_SET(key, role, password, record, disconnect);
         field.required("do", step);
     }
+};
+
+struct secret_record_response {
+    secret_record record{};
+    // The names of the cluster keys that the node accepts. Nothing: it does not tell.
+    std::optional<std::vector<std::string>> keys{};
+
+    void fields(auto& field) { API_FIELDS(record, keys); }
+};
+
+// From the leader to each node, which adds the record to its own.
+struct secret_record_request {
+    static constexpr command_spec command{.name = "node secret record", .callers = caller::member};
+    using response = secret_record_response;
+
+    secret_record record{};
+
+    void fields(auto& field) { API_FIELDS(record); }
+};
+
+struct join_state_response {
+    bool joining = false;
+
+    void fields(auto& field) { API_FIELDS(joining); }
+};
+
+// From the leader to a host that it has admitted.
+struct join_state_request : no_fields {
+    static constexpr command_spec command{
+        .name = "join.state", .callers = caller::reader, .needs = condition::none};
+    using response = join_state_response;
 };
 
 struct current_password {

@@ -36,6 +36,13 @@ struct replaced_after_force {
     node_id by = 0;
 };
 
+// R60: a node that has retired this node's cluster key tells how far the cluster has come.
+struct cluster_continued {
+    era_notice era;
+    value_mark newest{};  // the value that the sender has accepted
+    node_set members{};   // of that value
+};
+
 // R53
 struct link_measured {
     node_id peer = 0;
@@ -235,6 +242,6 @@ struct promotion_judged {
 
 using event = std::variant<tick, message_received, disk_done, server_seen, server_task_done,
                            operator_request, guard_done, fence_command_done, promotion_judged,
-                           replaced_after_force, link_measured>;
+                           replaced_after_force, link_measured, cluster_continued>;
 
 }  // namespace repld

@@ -189,6 +189,13 @@ void node::handle(const link_measured& e) {
     out_.speeds().note_round_trip(e.peer, *e.round_trip);
 }
 
+void node::handle(const cluster_continued& e) {
+    if (identity_.is_copy() || state() == nullptr || durable().has_left()) return;
+    if (e.era.era != durable().era()) return eras_.hear(e.era);
+    if (e.newest.under.node != config_.id) leader_.hear_claim(e.newest.under);  // R11
+    if (!e.members.contains(config_.id)) others_.hear_removal(e.newest);
+}
+
 void node::answer_put_off() {
     for (const auto& question : election_.take_put_off()) hand_on(question);
 }
@@ -331,7 +338,7 @@ node_view node::view() const {
     v.state_written = out_.disk_ok() && !out_.disk_hangs();
     if (state() != nullptr) {
         v.voters = state()->voters.size();
-        v.removed = !durable().other_era && others_.newest().value.find(config_.id) == nullptr;
+        v.removed = !durable().other_era && others_.says_removed(config_.id);
         v.failovers_lately = standing_.failovers_lately();
         v.failovers_rest = standing_.failovers_rest();
     }

@@ -100,6 +100,7 @@ private:
     void handle(const fence_command_done& e) { fencing_.done(e); }
     void handle(const promotion_judged& e) { objection_.hear(e); }
     void handle(const replaced_after_force& e) { eras_.hear(e); }
+    void handle(const cluster_continued& e);
 
     void hand_on(const message_received& m);
     void hand_on(const server_task& ended, const server_task_done& e);

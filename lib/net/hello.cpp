@@ -35,6 +35,7 @@ struct sent_hello : hello {
         field.required("protocol", protocol);
         field.required("client", client);
         API_FIELDS(protocol_oldest, quiet_seconds);
+        API_FIELDS_IF_SET(notice);
         previous_release::hello_fields(field);
     }
 };

@@ -36,6 +36,7 @@ struct hello {
     std::uint16_t quiet_seconds = 0;
     // Sends requests only (a joining host, replctl) and is never registered as a peer.
     bool client = false;
+    json notice{};  // of the upper layer (mesh_callbacks::notice_for); null: none
 };
 
 // The transport's own knowledge about a connection, in addition to the hello.

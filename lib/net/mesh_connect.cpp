@@ -163,7 +163,7 @@ task<hello_outcome> mesh_core::greet(self_ptr self, std::shared_ptr<connection> 
     const slow_hello_check probe = [&](const hello& other) {
         return refuse_copy(self, other, origin.address);
     };
-    hello own = self->callbacks_.own_hello();
+    hello own = self->hello_for(origin);
     co_return co_await exchange_hello(stream, std::move(own), std::move(check), std::move(first),
                                       &probe);
 }
@@ -338,7 +338,9 @@ task<result<void>> mesh_core::dial(self_ptr self, peer_ptr peer, std::string hos
         if (std::find(addresses->begin(), addresses->end(), before) == addresses->end())
             addresses->push_back(before);
     }
-    const auto proofs = self->own_credentials().in_order();
+    auto proofs = self->own_credentials().in_order();
+    if (!self->stopped_ && peer->endpoint->leaves && self->callbacks_.former_keys)
+        for (psk& key : self->callbacks_.former_keys()) proofs.emplace_back(std::move(key));
     if (proofs.empty())
         co_return repld::error{.code = errc::configuration,
                                .message = "there is no cluster key yet"};
@@ -419,7 +421,8 @@ task<result<void>> mesh_core::open_link(self_ptr self, peer_ptr peer, tcp_socket
         if (admitted && peer->is_listed_at(origin.address)) peer->answered = other.boot;
         return admitted;
     };
-    auto outcome = co_await exchange_hello(stream, self->callbacks_.own_hello(), std::move(check));
+    hello own = self->hello_for(origin);
+    auto outcome = co_await exchange_hello(stream, std::move(own), std::move(check));
     guard.cancel();
     if (!outcome) {
         if (guard.fired()) co_return late;

@@ -114,6 +114,17 @@ void mesh_core::set_peers(const std::vector<peer_endpoint>& peers) {
     renew_idle_limits();
 }
 
+void mesh_core::dismiss(node_id id) {
+    const auto found = peers_.find(id);
+    if (found == peers_.end()) return;
+    const peer_ptr peer = found->second;
+    for (const auto& link : peer->links) {
+        link->dismissed = true;
+        start_drain(link);
+    }
+    check_down(peer);
+}
+
 void mesh_core::set_idle_limit(duration limit) {
     settings_.idle_limit = std::max(limit, idle_limit_min);
     renew_idle_limits();
@@ -347,6 +358,8 @@ task<void> mesh_core::run_link(self_ptr self, link_ptr link) {
 }
 
 result<void> mesh_core::deliver(const link_ptr& link, envelope e) {
+    if (link->dismissed && (e.type == envelope_type::message || e.type == envelope_type::request))
+        return {};
     switch (e.type) {
         case envelope_type::message:
             if (callbacks_.on_message) callbacks_.on_message(link->remote.node, std::move(e.body));
@@ -390,6 +403,7 @@ void mesh_core::remove_link(const link_ptr& link, const repld::error& why) {
 result<void> mesh_core::check_hello(const hello& other, const link_origin& origin,
                                     node_id expected) const {
     if (stopped_) return refuse("this daemon is shutting down", {});
+    if (!other.notice.is_null() && callbacks_.on_notice) callbacks_.on_notice(other, origin);
     const auto own = callbacks_.own_hello();
     const bool inbound = origin.way == link_origin::direction::inbound;
     if (other.boot == own.boot && !other.client) {
@@ -407,6 +421,12 @@ result<void> mesh_core::check_hello(const hello& other, const link_origin& origi
                       "Check the addresses of the peers.");
     }
     return callbacks_.admit(other, origin);
+}
+
+hello mesh_core::hello_for(const link_origin& origin) const {
+    hello own = callbacks_.own_hello();
+    if (callbacks_.notice_for) own.notice = callbacks_.notice_for(origin);
+    return own;
 }
 
 credentials mesh_core::own_credentials() const {
@@ -502,6 +522,11 @@ std::uint16_t peer_mesh::port() const {
 void peer_mesh::set_peers(const std::vector<peer_endpoint>& peers) {
     const auto core = core_;  // callbacks may destroy the mesh
     core->set_peers(peers);
+}
+
+void peer_mesh::dismiss(node_id peer) {
+    const auto core = core_;  // callbacks may destroy the mesh
+    core->dismiss(peer);
 }
 
 void peer_mesh::set_idle_limit(duration limit) {

@@ -66,6 +66,7 @@ struct peer_link {
     bool draining = false;
     // The other side has said that it will send nothing new.
     bool farewell_received = false;
+    bool dismissed = false;  // nothing new is taken from it
     inbound_place place{};  // null: this side has made the connection
 };
 
@@ -119,6 +120,7 @@ public:
     result<void> listen(const std::string& host, std::uint16_t port);
     [[nodiscard]] std::uint16_t port() const;
     void set_peers(const std::vector<peer_endpoint>& peers);
+    void dismiss(node_id peer);
     void set_idle_limit(duration limit);
     void set_leading(bool leads);
     bool send(node_id peer, json message);
@@ -155,6 +157,7 @@ private:
     static task<void> drain(self_ptr self, link_ptr link);
     result<void> deliver(const link_ptr& link, envelope e);
     result<void> check_hello(const hello& other, const link_origin& origin, node_id expected) const;
+    [[nodiscard]] hello hello_for(const link_origin& origin) const;
     void track(const std::shared_ptr<byte_stream>& stream);
     [[nodiscard]] connection_limits limits() const;
     void limit_silence(connection& with, const peer_state& peer, const hello& other) const;

@@ -93,6 +93,11 @@ struct mesh_callbacks {
     request_handler on_request{};
     log_sink log{};
     std::function<void(node_id, duration)> on_round_trip{};
+    // Further keys for dialing a peer that leaves, in case it has missed a change of the key.
+    std::function<std::vector<psk>()> former_keys{};
+    // A notice travels in the hello, so it arrives even if either side refuses the link.
+    std::function<json(const link_origin&)> notice_for{};
+    std::function<void(const hello&, const link_origin&)> on_notice{};
 };
 
 struct link_status {
@@ -132,6 +137,9 @@ public:
     // closed. Unchanged peers are left alone. A changed address is dialed when there is no live
     // link.
     void set_peers(const std::vector<peer_endpoint>& peers);
+    // Ends the present links to that peer. Its open requests are answered; nothing else is
+    // delivered or sent.
+    void dismiss(node_id peer);
     void set_idle_limit(duration limit);
     // The members answer the heartbeats of a node that leads. So at its end none of their links may
     // be quiet for much longer than usual, whatever the hellos say.

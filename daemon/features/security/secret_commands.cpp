@@ -9,8 +9,11 @@
 
 #include "api/secrets.hpp"
 #include "config/endpoint.hpp"
+#include "core/hex.hpp"
+#include "features/security/secret_record.hpp"
 #include "node/gather.hpp"
 #include "node/limits.hpp"
+#include "postgres/client/connection.hpp"
 #include "schema/password.hpp"
 #include "schema/role_password.hpp"
 
@@ -25,9 +28,13 @@ using failures_by_node = std::map<node_id, std::string>;
 // With this limit a call also gets the allowance for slow disks (R53).
 constexpr duration step_limit = commit_limit;
 constexpr duration statement_limit = std::chrono::seconds(10);
+constexpr duration rotation_turn_limit = std::chrono::seconds(10);
 constexpr std::int64_t token_seconds_max = 7 * 24 * 3600;
 
 result<void> apply_step(const api::rotation_step_request& r, host_secrets& s) {
+    if (r.record)
+        if (auto stored = s.store_record(merge_records(*r.record, s.record())); !stored)
+            return stored;
     switch (r.step) {
         case rotation_step::accept_key: return s.accept_key(r.key);
         case rotation_step::use_key: return s.use_key(r.key);
@@ -38,6 +45,21 @@ result<void> apply_step(const api::rotation_step_request& r, host_secrets& s) {
     if (s.password() == r.password) return {};
     if (auto offered = s.offer_password(r.role, r.password); !offered) return offered;
     return s.exchange_passwords(r.role);
+}
+
+// A session outlasts the password that it was opened with.
+task<void> end_sessions_from(const secret_context& c, std::string role,
+                             std::vector<std::string> hosts) {
+    if (hosts.empty() || c.server == nullptr) co_return;
+    for (std::string& host : hosts) host = postgres::quote_literal(host);
+    std::string sql = fmt::format(
+        "SELECT count(pg_catalog.pg_terminate_backend(pid))::text FROM pg_catalog.pg_stat_activity "
+        "WHERE usename = {} AND pg_catalog.host(client_addr) IN ({})",
+        postgres::quote_literal(role), fmt::join(hosts, ", "));
+    const auto ended = co_await c.server->instance().query_value(std::move(sql), look_limit);
+    if (!ended)
+        c.events.log.warning(fmt::format("could not terminate the sessions of removed hosts: {}",
+                                         ended.error().message));
 }
 
 task<step_reply> take_step(const secret_context& c, api::rotation_step_request request,
@@ -54,7 +76,9 @@ task<step_reply> take_step(const secret_context& c, api::rotation_step_request r
     if (request.step == rotation_step::use_password) {
         co_await c.secrets.name_passfile();
         c.on_new_password();
+        co_await end_sessions_from(c, request.role, request.disconnect);
     }
+    if (request.step == rotation_step::accept_only) c.on_new_key();
     co_return api::no_fields();
 }
 
@@ -77,12 +101,40 @@ task<failures_by_node> take_step_on(const secret_context& c, std::vector<node_id
 }
 
 error rotation_error(const cluster_service& cluster, const failures_by_node& failed,
-                     std::string message, std::string hint = "Nothing was changed.") {
+                     std::string message) {
     std::vector<std::string> parts;
     for (const auto& [id, text] : failed)
         parts.push_back(fmt::format("{}: {}", cluster.quoted_name(id), text));
-    return {errc::refused, std::move(message), fmt::to_string(fmt::join(parts, "; ")),
-            std::move(hint)};
+    return {errc::refused, std::move(message), fmt::to_string(fmt::join(parts, "; "))};
+}
+
+// This node goes first. Then an attempt that fails can be resumed with the same secret, and others
+// do not collect a new one each time.
+task<failures_by_node> take_first_step(const secret_context& c, std::vector<node_id> nodes,
+                                       api::rotation_step_request request) {
+    std::vector<node_id> own{c.cluster.id()};
+    auto failed = co_await take_step_on(c, std::move(own), request);
+    if (!failed.empty()) co_return failed;
+    std::erase(nodes, c.cluster.id());
+    co_return co_await take_step_on(c, std::move(nodes), std::move(request));
+}
+
+// The key of an interrupted rotation, or a new one.
+result<std::string> next_key(const secret_context& c) {
+    const host_secrets& own = c.secrets.current();
+    for (const net::cluster_key& other : own.other_keys())
+        if (is_successor(own.record().keys, other.identity(), own.key_name(),
+                         c.cluster.state()->members))
+            return to_hex(other.bytes());
+    return new_key_hex();
+}
+
+result<std::string> next_password(const secret_context& c, bool resumes) {
+    const host_secrets& own = c.secrets.current();
+    if (resumes && is_successor(own.record().passwords, name_of_password(own.other_password()),
+                                name_of_password(own.password()), c.cluster.state()->members))
+        return *own.other_password();
+    return schema::random_password();
 }
 
 std::vector<std::string> absence_notices(const cluster_service& cluster,
@@ -111,12 +163,9 @@ task<api::reply<api::rotation_response>> rotate_password(const secret_context& c
                                                          api::password_request request,
                                                          request_context call) {
     using reply = api::reply<api::rotation_response>;
-    if (request.password.empty()) {
-        auto made = schema::random_password();
-        if (!made) co_return made.error();
-        request.password = std::move(*made);
-    }
-    if (!is_fit_password(request.password))
+    const auto turn = co_await begin_rotation(c);
+    if (!turn) co_return turn.error();
+    if (!request.password.empty() && !is_fit_password(request.password))
         co_return error{
             errc::usage, "invalid password",
             "A password must be 1 to 200 bytes long and contain no control characters."};
@@ -141,22 +190,16 @@ task<api::reply<api::rotation_response>> rotate_password(const secret_context& c
         fmt::format("would change the password of role \"{}\"", role)};
     if (request.dry_run) co_return reply(std::move(response), absence_notices(c.cluster, away));
 
-    api::rotation_step_request step{rotation_step::offer_password, "", role, request.password};
-    const auto refused = co_await take_step_on(c, nodes, step);
-    if (!refused.empty())
-        co_return rotation_error(c.cluster, refused,
-                                 "could not store the new password on every node");
-    const auto changed = co_await schema::change_role_password(c.host.conninfo.own_session(), role,
-                                                               request.password, statement_limit);
-    if (!changed) {
-        error why = changed.error();
-        why.hint =
-            "Nodes try the new password if the current one is rejected. Run the command again.";
+    password_change change{nodes, request.password};
+    const auto late = co_await change_password(c, std::move(change));
+    if (!late) {
+        error why = late.error();
+        why.hint = why.code == errc::refused ? "Nothing was changed."
+                                             : "Nodes try the new password if the current one is "
+                                               "rejected. Run the command again.";
         co_return why;
     }
-    step.step = rotation_step::use_password;
-    const auto late = co_await take_step_on(c, nodes, step);
-    for (const auto& [id, why] : late) away.push_back(id);
+    away.insert(away.end(), late->begin(), late->end());
     c.events.record({severity::notice,
                      "password_changed",
                      fmt::format("{} changed the password of role \"{}\"", call.by, role),
@@ -179,11 +222,16 @@ failures_by_node unlinked_members(const secret_context& c) {
 // Links that are up stay up; new ones are made with the new key.
 task<result<api::rotation_response>> rotate_key(const secret_context& c, api::key_request request,
                                                 request_context call) {
-    if (const failures_by_node away = unlinked_members(c); !away.empty())
-        co_return rotation_error(
-            c.cluster, away, "all nodes must be reachable to change the cluster key",
+    const auto turn = co_await begin_rotation(c);
+    if (!turn) co_return turn.error();
+    if (const failures_by_node away = unlinked_members(c); !away.empty()) {
+        error why = rotation_error(c.cluster, away,
+                                   "all nodes must be reachable to change the cluster key");
+        why.hint =
             "Bring the node back, or remove it with \"replctl standby unregister\" or \"replctl "
-            "witness unregister\". Its key would otherwise stop working.");
+            "witness unregister\". Its key would otherwise stop working.";
+        co_return why;
+    }
     const api::rotation_response response{
         "",
         request.dry_run,
@@ -194,25 +242,13 @@ task<result<api::rotation_response>> rotate_key(const secret_context& c, api::ke
     if (request.dry_run) co_return response;
     std::vector<node_id> nodes;
     for (const member& m : c.cluster.state()->members) nodes.push_back(m.id);
-    api::rotation_step_request step{rotation_step::accept_key, c.secrets.current().key_hex()};
-    // An interrupted rotation is finished with the key that the leader uses.
-    if (step.key.empty() || !c.secrets.current().accepts_other_keys()) {
-        auto made = new_key_hex();
-        if (!made) co_return made.error();
-        step.key = std::move(*made);
-    }
-    const auto refused = co_await take_step_on(c, nodes, step);
-    if (!refused.empty())
-        co_return rotation_error(c.cluster, refused, "some nodes cannot accept a new cluster key");
-    constexpr std::array remaining{rotation_step::use_key, rotation_step::accept_only};
-    for (const rotation_step next : remaining) {
-        step.step = next;
-        const auto failed = co_await take_step_on(c, nodes, step);
-        if (failed.empty()) continue;
-        error why = rotation_error(
-            c.cluster, failed, "some nodes have not switched to the new key yet",
-            "Both keys remain valid until all nodes have switched. Run the command again.");
-        why.code = errc::needs_person;
+    const auto changed = co_await change_key(c, std::move(nodes), std::string());
+    if (!changed) {
+        error why = changed.error();
+        why.hint = why.code == errc::needs_person
+                       ? "Both keys remain valid until all nodes have switched. Run the command "
+                         "again."
+                       : "Nothing was changed.";
         co_return why;
     }
     c.events.record(
@@ -233,6 +269,77 @@ result<api::token_response> create_token(const secret_context& c, api::token_req
 }
 
 }  // namespace
+
+task<result<std::shared_ptr<void>>> begin_rotation(const secret_context& c) {
+    const auto is_free = [&c] { return !c.is_rotating(); };
+    const bool free =
+        co_await c.cluster.changes.until(is_free, platform::boot_now() + rotation_turn_limit);
+    if (!free)
+        co_return error{errc::unreachable, "the cluster's secrets are currently being changed", "",
+                        "Try again in a moment."};
+    std::shared_ptr<void> turn = std::make_shared<bool>();
+    *c.rotation = turn;
+    co_return turn;
+}
+
+task<result<void>> change_key(const secret_context& c, std::vector<node_id> nodes,
+                              std::string hex) {
+    api::rotation_step_request step{rotation_step::accept_key, std::move(hex)};
+    if (step.key.empty()) {
+        auto made = next_key(c);
+        if (!made) co_return made.error();
+        step.key = std::move(*made);
+        step.record = c.secrets.current().record();
+        entry_for(step.record->keys, name_of_key(step.key));
+        add_holders(*step.record, c.cluster.state()->members);
+    }
+    const auto refused = co_await take_first_step(c, nodes, step);
+    if (!refused.empty())
+        co_return rotation_error(c.cluster, refused, "some nodes cannot accept a new cluster key");
+    constexpr std::array remaining{rotation_step::use_key, rotation_step::accept_only};
+    for (const rotation_step next : remaining) {
+        step.step = next;
+        const auto failed = co_await take_step_on(c, nodes, step);
+        if (failed.empty()) continue;
+        error why =
+            rotation_error(c.cluster, failed, "some nodes have not switched to the new key yet");
+        why.code = errc::needs_person;
+        co_return why;
+    }
+    co_return result<void>();
+}
+
+task<result<std::vector<node_id>>> change_password(const secret_context& c,
+                                                   password_change change) {
+    const std::string role = c.host.conninfo.remote_role();
+    api::rotation_step_request step{rotation_step::offer_password, "", role, change.password,
+                                    c.secrets.current().record()};
+    if (step.password.empty()) {
+        auto made = next_password(c, change.resumes);
+        if (!made) co_return made.error();
+        step.password = std::move(*made);
+        api::secret_entry& entry =
+            entry_for(step.record->passwords, name_of_password(step.password));
+        entry.timeline = c.cluster.state()->last_timeline();
+        entry.provisional = entry.provisional || change.provisional;
+        add_holders(*step.record, c.cluster.state()->members);
+    } else {
+        step.record->password_supplied = true;
+    }
+    const auto refused = co_await take_first_step(c, change.nodes, step);
+    if (!refused.empty())
+        co_return rotation_error(c.cluster, refused,
+                                 "could not store the new password on every node");
+    const auto changed = co_await schema::change_role_password(c.host.conninfo.own_session(), role,
+                                                               step.password, statement_limit);
+    if (!changed) co_return changed.error();
+    step.step = rotation_step::use_password;
+    step.disconnect = std::move(change.disconnect);
+    const auto failed = co_await take_step_on(c, change.nodes, step);
+    std::vector<node_id> late;
+    for (const auto& [id, why] : failed) late.push_back(id);
+    co_return late;
+}
 
 void add_secret_commands(command_table& table, const secret_context& context) {
     table.add<api::token_request>(create_token, context);

@@ -7,7 +7,9 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "api/stored.hpp"
 #include "core/hex.hpp"
+#include "features/security/secret_record.hpp"
 #include "platform/files.hpp"
 
 namespace repld {
@@ -18,6 +20,14 @@ constexpr std::size_t pgpass_size_max = 4096;
 constexpr const char* kept_key_name = "cluster.key.accepted";
 constexpr std::size_t other_keys_size_max = 4096;
 constexpr std::size_t password_bytes_max = 200;
+constexpr std::size_t secret_record_size_max = std::size_t{4} * 1024 * 1024;
+
+struct stored_secret_record : api::secret_record {
+    void fields(auto& field) {
+        api::format_field(field, "format", 1);
+        api::secret_record::fields(field);
+    }
+};
 
 std::optional<net::cluster_key> key_of_hex(std::string_view hex) {
     net::cluster_key::bytes_type bytes{};
@@ -81,6 +91,66 @@ result<std::string> new_key_hex() {
     return to_hex(made->bytes());
 }
 
+std::string name_of_key(std::string_view hex) {
+    const auto key = key_of_hex(hex);
+    return key ? key->identity() : std::string();
+}
+
+// A generated password is as long as a key, so the same digest serves.
+std::string name_of_password(const std::optional<std::string>& password) {
+    net::cluster_key::bytes_type bytes{};
+    if (!password || password->size() != bytes.size()) return {};
+    std::ranges::copy(*password, bytes.begin());
+    return net::cluster_key(bytes).identity();
+}
+
+result<void> host_secrets::load_record() {
+    std::error_code ec;
+    if (!std::filesystem::exists(record_file_, ec)) return {};
+    const auto text = platform::read_file(record_file_, secret_record_size_max);
+    if (!text) return text.error();
+    auto stored = api::decode_stored<stored_secret_record>(
+        *text, fmt::format("could not read \"{}\"", record_file_.string()));
+    if (!stored) return stored.error();
+    record_ = std::move(*stored);
+    return {};
+}
+
+result<void> host_secrets::store_record(api::secret_record record) {
+    if (record == record_) return {};
+    const std::string text = api::encode(stored_secret_record{record}).dump() + "\n";
+    auto written = platform::write_file_durably(record_file_, text, 0600);
+    if (written) record_ = std::move(record);
+    return written;
+}
+
+result<void> host_secrets::begin_cluster(const std::optional<std::string>& generated) {
+    api::secret_record record;
+    if (find_generated(record_.keys, key_name()) != nullptr)
+        entry_for(record.keys, key_name());
+    else
+        record.key_supplied = true;
+    const std::string name = name_of_password(password_);
+    if (password_ && (generated == password_ || find_generated(record_.passwords, name) != nullptr))
+        entry_for(record.passwords, name);
+    else
+        record.password_supplied = true;
+    return store_record(std::move(record));
+}
+
+std::optional<api::secret_origin> host_secrets::key_origin() const {
+    if (!key_) return std::nullopt;
+    if (find_generated(record_.keys, key_name()) != nullptr) return api::secret_origin::generated;
+    return record_.key_supplied ? api::secret_origin::supplied : api::secret_origin::unknown;
+}
+
+api::secret_origin host_secrets::password_origin() const {
+    if (find_generated(record_.passwords, name_of_password(password_)) != nullptr)
+        return api::secret_origin::generated;
+    return !password_ || record_.password_supplied ? api::secret_origin::supplied
+                                                   : api::secret_origin::unknown;
+}
+
 result<void> host_secrets::load_key() {
     std::error_code ec;
     if (!std::filesystem::exists(key_file_, ec)) {
@@ -112,7 +182,8 @@ result<void> host_secrets::load() {
     auto other = read_password(other_pgpass_);
     if (!other) return other.error();
     other_password_ = std::move(*other);
-    return key_loaded;
+    auto record_loaded = load_record();
+    return key_loaded ? record_loaded : key_loaded;
 }
 
 result<void> host_secrets::load_kept() {
@@ -138,6 +209,9 @@ result<void> host_secrets::ensure_key() {
     if (key_) return {};
     auto made = net::generate_cluster_key();
     if (!made) return made.error();
+    api::secret_record record;
+    entry_for(record.keys, made->identity());
+    if (auto stored = store_record(std::move(record)); !stored) return stored;
     if (auto saved = net::save_cluster_key(key_file_.string(), *made); !saved) return saved.error();
     key_ = *made;
     return {};
@@ -160,6 +234,13 @@ result<void> host_secrets::take_key(const std::string& hex) {
     return {};
 }
 
+result<void> host_secrets::replace_key(const std::string& hex) {
+    const auto key = key_of_hex(hex);
+    if (!key) return no_key();
+    if (auto dropped = keep_other_keys({}); !dropped) return dropped;
+    return write_key(*key);
+}
+
 std::string host_secrets::key_hex() const {
     return key_ ? to_hex(key_->bytes()) : std::string();
 }
@@ -169,7 +250,32 @@ std::optional<net::secret_bytes> host_secrets::key_called(std::string_view ident
     if (key_->identity() == identity) return net::make_psk(*key_).key;
     for (const net::cluster_key& key : other_keys_)
         if (key.identity() == identity) return net::make_psk(key).key;
-    return std::nullopt;
+    const auto retired = std::ranges::find(record_.keys, identity, &api::secret_entry::name);
+    if (retired == record_.keys.end()) return std::nullopt;
+    const auto key = key_of_hex(retired->retired);
+    if (!key) return std::nullopt;
+    return net::make_psk(*key).key;
+}
+
+std::vector<std::string> host_secrets::accepted_keys() const {
+    if (!key_) return {};
+    std::vector<std::string> names{key_->identity()};
+    for (const net::cluster_key& key : other_keys_) names.push_back(key.identity());
+    return names;
+}
+
+bool host_secrets::is_retired(std::string_view identity) const {
+    const auto found = std::ranges::find(record_.keys, identity, &api::secret_entry::name);
+    return found != record_.keys.end() && !found->retired.empty() &&
+           std::ranges::count(accepted_keys(), identity) == 0;
+}
+
+std::vector<net::psk> host_secrets::retired_keys() const {
+    std::vector<net::psk> keys;
+    for (auto entry = record_.keys.rbegin(); entry != record_.keys.rend(); ++entry)
+        if (const auto key = key_of_hex(entry->retired); key && is_retired(entry->name))
+            keys.push_back(net::make_psk(*key));
+    return keys;
 }
 
 result<void> host_secrets::keep_other_keys(std::vector<net::cluster_key> keys) {
@@ -204,13 +310,18 @@ result<void> host_secrets::use_key(const std::string& hex) {
     if (key_) keys.push_back(*key_);
     // Both are known to the disk before the file changes.
     if (auto kept = keep_other_keys(std::move(keys)); !kept) return kept;
+    return write_key(*key);
+}
+
+result<void> host_secrets::write_key(const net::cluster_key& key) {
+    const std::string hex = to_hex(key.bytes());
     // The name may be a link to where the file really lies.
     std::error_code ec;
     auto file = std::filesystem::weakly_canonical(key_file_, ec);
     if (ec) file = key_file_;
     if (auto written = platform::write_file_durably(file, hex + "\n", 0600); !written)
         return written;
-    key_ = *key;
+    key_ = key;
     return {};
 }
 
@@ -218,6 +329,11 @@ result<void> host_secrets::accept_only(const std::string& hex) {
     const auto key = key_of_hex(hex);
     if (!key) return no_key();
     if (key_ != *key) return error{errc::refused, "this node uses a different cluster key"};
+    api::secret_record record = record_;
+    for (const net::cluster_key& other : other_keys_) {
+        if (other != *key) entry_for(record.keys, other.identity()).retired = to_hex(other.bytes());
+    }
+    if (auto stored = store_record(std::move(record)); !stored) return stored;
     return keep_other_keys({});
 }
 

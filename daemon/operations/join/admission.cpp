@@ -8,6 +8,7 @@
 #include "core/upstream.hpp"
 #include "features/parameters/config_files.hpp"
 #include "features/poolers/pooled_server.hpp"
+#include "features/security/access_keeper.hpp"
 #include "features/security/proofs.hpp"
 #include "features/slots/slots.hpp"
 #include "node/limits.hpp"
@@ -113,6 +114,8 @@ task<api::admission> describe_cluster(const admission_context& ctx, const member
                             .history = history_of(history, state.timelines)};
     // The name reveals nothing about the key.
     admitted.key_name = key ? key->identity() : std::string();
+    for (const net::psk& retired : ctx.proofs.secrets().retired_keys())
+        admitted.retired_keys.push_back(retired.identity);
     if (state.upgraded) admitted.data_identifier = state.data_identifier();
     if (ctx.proofs.certificate())
         admitted.certificate = ctx.proofs.certificate()->texts.certificate;
@@ -142,7 +145,11 @@ task<result<api::admission>> begin_join(const admission_context& ctx,
             co_return *conflict;
         upstream = *chosen;
     }
+    if (!request.dry_run)
+        if (const auto expected = co_await ctx.access.expect(joiner); !expected)
+            co_return expected.error();
     api::admission admitted = co_await describe_cluster(ctx, joiner);
+    if (*replaced != 0) admitted.notices = ctx.access.removal_advice();
     admitted.upstream = upstream;
     if (!request.dry_run) admitted.key = ctx.proofs.secrets().key_hex();
     if (!request.from.empty() && request.from != admitted.leader) {
@@ -179,9 +186,10 @@ task<result<api::admission>> begin_join(const admission_context& ctx,
     co_return admitted;
 }
 
-task<result<api::no_fields>> abandon_join(slot_keeper& slots,
+task<result<api::no_fields>> abandon_join(const admission_context& ctx,
                                           const api::join_cancel_request& request) {
-    const auto dropped = co_await slots.drop_for(request.joiner.id, request.joiner.identity);
+    ctx.access.forget(request.joiner);
+    const auto dropped = co_await ctx.slots.drop_for(request.joiner.id, request.joiner.identity);
     if (!dropped) co_return dropped.error();
     co_return api::no_fields{};
 }
@@ -189,6 +197,13 @@ task<result<api::no_fields>> abandon_join(slot_keeper& slots,
 task<result<api::committed>> finish_join(const admission_context& ctx,
                                          const api::join_finish_request& request) {
     const member& joiner = request.joiner;
+    // R60: another primary may have admitted it. A member with a retired key would get no links.
+    const std::string key = ctx.proofs.secrets().key_name();
+    if (const auto expected = co_await ctx.access.expect(joiner); !expected)
+        co_return expected.error();
+    if (key != ctx.proofs.secrets().key_name())
+        co_return error{errc::refused, "the cluster key was changed during the join", "",
+                        "Repeat the join with a new token."};
     const auto replaced = find_predecessor(ctx, joiner, request.replace_member.value_or(false));
     if (!replaced) co_return replaced.error();
     if (*replaced != 0)
@@ -203,6 +218,7 @@ task<result<api::committed>> finish_join(const admission_context& ctx,
     const auto added = co_await ctx.cluster.request(std::move(add), commit_limit);
     if (!added) co_return added.error();
     ctx.slots.has_joined(joiner.id);
+    ctx.access.forget(joiner);
     co_return api::committed{ctx.cluster.state()->version};
 }
 
@@ -211,7 +227,7 @@ task<result<api::committed>> finish_join(const admission_context& ctx,
 void add_admission_commands(command_table& table, const admission_context& ctx) {
     table.add<api::join_begin_request>(begin_join, ctx);
     table.add<api::join_finish_request>(finish_join, ctx);
-    table.add<api::join_cancel_request>(abandon_join, std::ref(ctx.slots));
+    table.add<api::join_cancel_request>(abandon_join, ctx);
 }
 
 }  // namespace repld

@@ -7,12 +7,14 @@
 
 namespace repld {
 
+class access_keeper;
 class host_proofs;
 class slot_keeper;
 
 struct admission_context : node_services {
     const host_proofs& proofs;
     slot_keeper& slots;
+    access_keeper& access;
 };
 
 void add_admission_commands(command_table& table, const admission_context& ctx);

@@ -41,7 +41,7 @@ result<net::psk> key_for_joining(const join_context& ctx, const join_token& toke
     if (const auto& key = ctx.proofs.secrets().key()) return net::make_psk(*key);
     return error{errc::usage, "joining requires a token or the cluster key",
                  fmt::format("There is no key in \"{}\".", ctx.host.config.peer.key_file.string()),
-                 "Run \"replctl cluster token\" on a member and pass it with --token."};
+                 "Run \"replctl cluster token\" on a member, and the command that it prints here."};
 }
 
 // PostgreSQL and PgBouncer answer an SSLRequest with a single byte, before any login.
@@ -121,6 +121,17 @@ api::join_begin_request admission_request(const join_context& ctx,
     return begin;
 }
 
+// R60: this host was a member before, and the cluster has changed its key since.
+bool has_outdated_key(const join_context& ctx, const api::admission& admitted) {
+    const std::string own = ctx.proofs.secrets().key_name();
+    const std::string theirs = admitted.key_name.value_or("");
+    if (own.empty() || theirs.empty() || own == theirs) return false;
+    const durable_state& durable = ctx.cluster.durable();
+    return std::ranges::count(admitted.retired_keys, own) > 0 ||
+           (durable.cluster == admitted.cluster &&
+            durable.system_identifier == admitted.system_identifier);
+}
+
 // A cluster that has only certificates has no key to hand out.
 result<void> check_proofs(const join_context& ctx, const api::admission& admitted) {
     const host_proofs& proofs = ctx.proofs;
@@ -130,6 +141,7 @@ result<void> check_proofs(const join_context& ctx, const api::admission& admitte
                                                 admitted.leader, at->host);
             !known)
             return known;
+    if (has_outdated_key(ctx, admitted)) return {};
     if (!admitted.key_name || !admitted.key_name->empty())
         return proofs.secrets().expect_key(admitted.key_name.value_or(""));
     if (!proofs.certificate())
@@ -144,15 +156,18 @@ result<void> check_proofs(const join_context& ctx, const api::admission& admitte
                  "Move that file elsewhere."};
 }
 
-task<result<void>> store_secrets(secrets_writer& writer, const api::admission& admitted) {
-    std::function<result<void>(host_secrets&)> store = [admitted](host_secrets& secrets) {
-        result<void> stored;
-        if (!admitted.key.empty()) stored = secrets.take_key(admitted.key);
+task<result<void>> store_secrets(const join_context& ctx, const api::admission& admitted) {
+    const bool outdated = has_outdated_key(ctx, admitted);
+    std::function<result<void>(host_secrets&)> store = [admitted, outdated](host_secrets& secrets) {
+        // The primary sends its record to a new member. This one may be of another cluster.
+        result<void> stored = secrets.store_record({});
+        if (stored && !admitted.key.empty())
+            stored = outdated ? secrets.replace_key(admitted.key) : secrets.take_key(admitted.key);
         if (stored && admitted.role && admitted.password)
             stored = secrets.take_password(*admitted.role, *admitted.password);
         return stored;
     };
-    co_return co_await writer.make(std::move(store));
+    co_return co_await ctx.secrets.make(std::move(store));
 }
 
 // The key file may have been moved away, or put there, since the start.
@@ -171,7 +186,7 @@ task<result<void>> follow_admission(const join_context& ctx, const api::admissio
             fmt::format("Its state directory is {}.", ctx.host.config.paths.state.string())};
     if (auto fits = check_proofs(ctx, admitted); !fits) co_return fits;
     if (!run.request.dry_run) {
-        const auto stored = co_await store_secrets(ctx.secrets, admitted);
+        const auto stored = co_await store_secrets(ctx, admitted);
         if (!stored) co_return stored;
         member leader;
         leader.id = admitted.leader_id;
@@ -262,9 +277,10 @@ task<join_reply> describe_joined(const join_context& ctx, const api::admission& 
     if (const node_id upstream = admitted.upstream.value_or(0); upstream != 0)
         reply->text += fmt::format("; it will stream from {} once that node is available",
                                    ctx.cluster.quoted_name(upstream));
+    reply.notices = admitted.notices;
     if (ctx.server == nullptr) co_return reply;
     reply->upstream.emplace(admitted.leader);
-    reply.notices = run.notices;
+    reply.notices.insert(reply.notices.end(), run.notices.begin(), run.notices.end());
     if (!run.keeps_data && !ctx.copies->warning().empty())
         reply.notices.push_back(ctx.copies->warning());
     if (!run.divergence.empty()) co_return reply;
@@ -319,6 +335,21 @@ error already_a_member(const node_services& ctx) {
                 : "To join another cluster, first run \"replctl node leave\"."};
 }
 
+// For a member that has a retired key, such as one whose host was restored from a snapshot.
+task<join_reply> renew_secrets(const join_context& ctx, const api::admission& admitted,
+                               bool dry_run) {
+    join_reply reply = api::join_response{ctx.host.config.node.name, admitted.cluster};
+    reply->text = fmt::format("node \"{}\" is still a member and {} the current cluster key",
+                              reply->node, dry_run ? "would receive" : "has received");
+    if (dry_run) {
+        reply->dry_run = true;
+        co_return reply;
+    }
+    const auto stored = co_await store_secrets(ctx, admitted);
+    if (!stored) co_return stored.error();
+    co_return reply;
+}
+
 task<join_reply> join_cluster(const join_context& ctx, node_role role,
                               const api::join_options& request, const request_context& call) {
     if (const auto alone = co_await check_no_other_manager(ctx); !alone) co_return alone.error();
@@ -343,6 +374,8 @@ task<join_reply> join_cluster(const join_context& ctx, node_role role,
     const auto admitted =
         co_await ask_cluster(ctx, begin, request.address, request.token, join_begin_limit);
     if (!admitted) co_return admitted.error();
+    if (listed && admitted->is_member && has_outdated_key(ctx, *admitted))
+        co_return co_await renew_secrets(ctx, *admitted, request.dry_run);
     if (listed && admitted->is_member && request.if_needed) co_return nothing_to_do(ctx);
     if (listed && admitted->is_member) co_return already_a_member(ctx);
     const auto ready = co_await follow_admission(ctx, *admitted, run);

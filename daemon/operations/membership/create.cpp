@@ -344,6 +344,11 @@ task<create_reply> create_on_primary(const create_context& ctx, api::create_resp
     if (plan->role_has_password && !ctx.proofs.secrets().password())
         if (const auto kept = co_await adopt_kept_password(ctx, *own); !kept)
             co_return kept.error();
+    std::function<result<void>(host_secrets&)> begin = [fresh = objects.password](host_secrets& s) {
+        return s.begin_cluster(fresh);
+    };
+    if (const auto begun = co_await ctx.secrets.make(std::move(begin)); !begun)
+        co_return begun.error();
     auto made = co_await schema::create_cluster_objects(objects, std::chrono::seconds(60));
     if (!made) co_return made.error();
     const address_check address =

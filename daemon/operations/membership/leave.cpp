@@ -10,6 +10,7 @@
 #include "core/admission.hpp"
 #include "core/quorum.hpp"
 #include "features/peers/peers.hpp"
+#include "features/security/access_keeper.hpp"
 #include "features/security/proofs.hpp"
 #include "features/slots/slots.hpp"
 #include "features/subscriptions/subscription_keeper.hpp"
@@ -128,7 +129,11 @@ task<leave_reply> remove_other_member(const leave_context& ctx, member target,
         target.name, target.id, request.dry_run,
         fmt::format("{} \"{}\" from the cluster{}", request.dry_run ? "would remove" : "removed",
                     target.name, request.dry_run && streams ? "; it is currently streaming" : "")};
-    reply->steps = co_await removal_steps(ctx, target);
+    std::vector<std::string> steps = co_await removal_steps(ctx, target);
+    const std::vector<std::string> rotations = ctx.access.removal_steps();
+    steps.insert(steps.end(), rotations.begin(), rotations.end());
+    reply->steps = std::move(steps);
+    reply.notices = ctx.access.removal_advice();
     // Its archive_command belongs to the operator, and stays.
     if (target.role == node_role::data && ctx.server->last().has_archiving())
         reply.notices.push_back(fmt::format(
@@ -153,13 +158,17 @@ task<leave_reply> remove_other_member(const leave_context& ctx, member target,
         removed = co_await await_removal(ctx.cluster, target.id, removal_limit,
                                          "See \"replctl cluster show\".");
     if (!removed) co_return removed.error();
-    if (target.role == node_role::witness) co_return reply;
-    co_await ctx.slots.forget_synchronized();
-    const auto dropped = co_await drop_slot_of(ctx, target.id);
-    if (!dropped)
-        reply.notices.push_back(
-            fmt::format("could not drop replication slot \"{}\", will retry: {}",
-                        postgres::slot_name(target.id), dropped.error().message));
+    if (target.role == node_role::data) {
+        co_await ctx.slots.forget_synchronized();
+        const auto dropped = co_await drop_slot_of(ctx, target.id);
+        if (!dropped)
+            reply.notices.push_back(
+                fmt::format("could not drop replication slot \"{}\", will retry: {}",
+                            postgres::slot_name(target.id), dropped.error().message));
+    }
+    if (rotations.empty()) co_return reply;
+    const auto pending = co_await ctx.access.end_access();
+    if (pending) reply.notices.push_back(fmt::format("{}. {}", pending->text, pending->hint));
     co_return reply;
 }
 
@@ -257,7 +266,7 @@ task<void> release_own_server(const leave_context& ctx, std::vector<std::string>
                 fmt::format("could not remove all of repld's changes from PostgreSQL: {}", wrong));
     notices.emplace_back(
         "replication to this host has ended; PostgreSQL remains a read-only standby until you "
-        "promote it with \"pg_ctl promote\" or run \"replctl node join ADDRESS\"");
+        "promote it with \"pg_ctl promote\" or join it again with a new token");
 }
 
 api::leave_response nothing_to_remove(const std::string& name, const std::string& why) {

@@ -7,6 +7,7 @@
 
 namespace repld {
 
+class access_keeper;
 class host_proofs;
 class join_state;
 class peer_list;
@@ -19,6 +20,7 @@ struct leave_context : node_services {
     join_state& joining;
     // Pauses the cluster, and returns when it is certain whether that has happened.
     std::function<task<result<void>>(pause_note)> pause;
+    access_keeper& access;
 };
 
 void add_leave_command(command_table& table, const leave_context& ctx);

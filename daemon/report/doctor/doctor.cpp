@@ -87,6 +87,8 @@ task<bool> collect_unsaved_tables(const doctor_context& c, api::node_report& rep
 
 api::credential_facts credentials_of(const doctor_context& c) {
     api::credential_facts facts{c.proofs.secrets().key().has_value()};
+    facts.key_origin = c.proofs.secrets().key_origin();
+    if (c.server != nullptr) facts.password_origin = c.proofs.secrets().password_origin();
     for (const net::link_status& link : c.peers.links())
         if (link.up && !link.certified) facts.linked_by_key.push_back(link.peer);
     if (!c.proofs.certificate()) return facts;

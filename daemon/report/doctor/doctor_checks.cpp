@@ -467,10 +467,32 @@ void check_certificates(const doctor_view& view, std::vector<diagnostic>& found)
                         fmt::join(key_holders, ", ")));
 }
 
+// R60. The primary's record decides what a removal rotates.
+void check_secret_origins(const doctor_view& view, finding_sink& out) {
+    const auto primary = view.reports.find(view.leader);
+    if (primary == view.reports.end()) return;
+    const auto check = [&out](std::optional<api::secret_origin> origin, const char* secret,
+                              const char* command) {
+        if (origin == api::secret_origin::supplied)
+            out.ok(cause_id::secrets,
+                   fmt::format("the {} is your own; replace it when you remove a member", secret));
+        if (origin == api::secret_origin::unknown)
+            out.warning(
+                cause_id::secrets,
+                fmt::format("a removed member keeps a valid {}: repld does not know its origin",
+                            secret),
+                fmt::format("Run \"replctl {}\" once. Every removal then rotates it.", command));
+    };
+    const api::credential_facts& own = primary->second.credentials;
+    check(own.key_origin, "cluster key", "cluster key");
+    check(own.password_origin, "replication password", "cluster password --generate");
+}
+
 // --- the lists of checks, in the order of their findings ----------------------------------------
 
-constexpr std::array cluster_checks{check_leader, check_voters, check_synchronous_mode,
-                                    check_repld_versions, check_server_versions};
+constexpr std::array cluster_checks{check_leader,           check_voters,
+                                    check_synchronous_mode, check_repld_versions,
+                                    check_server_versions,  check_secret_origins};
 
 struct host_check {
     void (*run)(const examined_node&, finding_sink&);

@@ -109,6 +109,12 @@ void eras::hear(const replaced_after_force& e) {
     others_.hear_later_era();
 }
 
+void eras::hear(const era_notice& notice) {
+    learn(notice, false);
+    if (notice.era != durable_.era() && includes(notice.era, durable_.era()))
+        others_.hear_later_era();
+}
+
 // `expected`: its leader is about to send the value that brings the era, so there is no alarm.
 void eras::learn(const era_notice& heard, bool expected) {
     if (durable_.state() == nullptr || durable_.has_left() || !in_force(rule::eras)) return;

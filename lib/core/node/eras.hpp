@@ -16,6 +16,7 @@ public:
     // False: the message is dropped. Otherwise it may have been stripped of another era's state.
     [[nodiscard]] bool admits(message_received& m);
     void hear(const replaced_after_force& e);
+    void hear(const era_notice& notice);
     void time_passes();
 
 private:

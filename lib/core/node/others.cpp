@@ -78,6 +78,13 @@ void others::hear_value(const accepted_value& told) {
 
 // --- pauses -------------------------------------------------------------------------------------
 
+bool others::says_removed(node_id own) const {
+    const accepted_value& known = newest();
+    return known.value.find(own) == nullptr ||
+           std::pair(known.under, known.value.version) <
+               std::pair(removed_by_.under, removed_by_.version);
+}
+
 void others::hear_no_pause(const ballot& under) {
     past_pause_of_ = {};
     if (seen_pause_of_ <= under) seen_pause_of_ = {};
@@ -114,6 +121,7 @@ void others::forget_era() {
     contact_.reset();
     unsent_.reset();
     shown_.reset();
+    removed_by_ = {};
     claimed_leader_ = 0;
     seen_pause_of_ = past_pause_of_ = {};
 }

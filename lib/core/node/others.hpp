@@ -84,6 +84,10 @@ public:
     [[nodiscard]] const accepted_value& newest() const {
         return shown_ && durable_.accepted->older_than(*shown_) ? *shown_ : *durable_.accepted;
     }
+    // R60: that value, of which this node gets no copy, no longer lists it.
+    void hear_removal(const value_mark& by) { removed_by_ = by; }
+    // By the newest value that it has heard of. Precondition: one has been accepted.
+    [[nodiscard]] bool says_removed(node_id own) const;
 
     // --- pauses
     void hear_pause(const ballot& under) { seen_pause_of_ = under; }
@@ -123,6 +127,7 @@ private:
     std::optional<unsent_wal> unsent_;
     boot_time expects_wal_until_{};
     std::optional<accepted_value> shown_{};
+    value_mark removed_by_{};
     ballot seen_pause_of_{};  // the ballot of the newest paused value that others have told of
     ballot past_pause_of_{};
 };

@@ -75,6 +75,7 @@ TEST_CASE("jobs: the situations in which those of a data node run") {
         {"fitness", "-------"},
         {"follow trials", "-------"},
         {"replaced binary restart", "-------"},
+        {"secret rotation", "-------"},
         {"subscriptions", "-------"},
         {"unlogged tables", "-------"},
         {"archive audit", "n------"},
