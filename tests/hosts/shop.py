@@ -1,6 +1,7 @@
 """The server with which the guide begins, its application, and the guide's way to a cluster."""
 import contextlib
 import ctypes
+import http.client
 import itertools
 import json
 import shutil
@@ -131,6 +132,18 @@ class Shop(Reader):
 
     def install_pooler(self, name):
         self._move_tools(name, *examples("guide.md#optional-pgbouncer")[:2])
+
+    def add_third_node(self):
+        pack, install, *others = examples("nodes.md#add-a-node")
+        self._move_tools("n3", pack, install)
+        for block in others:
+            self.type(block)
+
+    def scraped(self):
+        link = http.client.HTTPConnection(self.mon.ip, 9090, timeout=20)
+        link.request("GET", "/api/v1/targets")
+        targets = json.load(link.getresponse())["data"]["activeTargets"]
+        return {each["labels"]["instance"] for each in targets if each["health"] == "up"}
 
     def start_application(self, section):
         """On app, with the connection string that ends this section. Its name is resolved there."""

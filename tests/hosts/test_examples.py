@@ -6,8 +6,8 @@ from booted import wait_for
 from cluster import CONFIG, DATA, PG, UNIT
 from conftest import with_all
 from lab.manual import example, examples
-from reader import configured
-from shop import query
+from reader import YAML, configured
+from shop import orders_on, query, run_job
 
 pytestmark = with_all
 WARNINGS = 25
@@ -18,8 +18,7 @@ def trio(shop):
     if "n3" not in shop.hosts:
         shop.n1.run("replctl cluster settings failover_limit off")
         shop.n3 = shop.hosts["n3"] = shop.new_host("n3")
-        shop.add_standby("n3")
-        shop.install_pooler("n3")
+        shop.add_third_node()
         shop.wait_healthy()
     return shop
 
@@ -29,12 +28,30 @@ def join_n3(trio):
     trio.wait_healthy()
 
 
+def every_node_has_every_order(trio):
+    acknowledged = trio.application.wait_for_order()
+    wait_for(lambda: all(acknowledged <= orders_on(host) for host in (trio.n1, trio.n2, trio.n3)), "every order on every node")
+
+
+def test_an_added_node_serves_as_the_primary(trio):
+    wait_for(lambda: trio.scraped() == {f"{host.ip}:8432" for host in (trio.n1, trio.n2, trio.n3, trio.w)}, "Prometheus scrapes n3")
+    direct = trio.start_application("guide.md#4-route-the-clients")
+    try:
+        trio.n3.run("replctl standby switchover")
+        assert trio.application.wait_for_order() | direct.wait_for_order() <= orders_on(trio.n3)
+    finally:
+        direct.stopped.set()
+    before = len(trio.backups())
+    run_job(trio.n3, "pgbackrest")
+    assert len(trio.backups()) == before + 1
+
+
 @pytest.mark.parametrize(("section", "host"), [
     ("backup.md#clone-from-a-backup", "n2"),
     ("nodes.md#take-a-host-out-of-service", "n1"),
     ("security.md#change-the-password", "n1"),
-    ("operations.md#move-the-primary", "n1"),
-    ("operations.md#pause-for-maintenance", "n1"),
+    ("maintenance.md#move-the-primary", "n1"),
+    ("maintenance.md#pause-for-maintenance", "n1"),
     ("nodes.md#re-clone-a-standby", "n2"),
     ("monitoring.md#watch-a-cluster", "n1"),
     ("recover.md#a-node-does-not-come-back", "n2"),
@@ -42,21 +59,21 @@ def join_n3(trio):
     ("recover.md#repair-a-large-node", "n2"),
     ("recover.md#the-daemon-does-not-start", "n2"),
     ("recover.md#why-did-it-not-fail-over", "n2"),
-    ("restart.md#rolling-restart", "n1"),
+    ("maintenance.md#rolling-restart", "n1"),
     ("parameters.md#change-a-parameter-on-all-nodes", "n1"),
     ("security.md#rotate-the-cluster-key", "n1"),
-    ("upgrade.md#postgresql-minor-version", "n2"),
+    ("maintenance.md#minor-upgrade-of-postgresql", "n2"),
     ("upgrade.md#node-by-node", "n1"),
 ])
 def test_commands_that_leave_a_healthy_cluster(trio, section, host):
     trio.n1.write("/srv/FILE", "another password\n")
     trio.follow(section, on=host)
     trio.wait_healthy()
-    trio.application.wait_for_order()
+    every_node_has_every_order(trio)
 
 
 def test_restarts(trio):
-    for host, block in zip((trio.n2, trio.n1), examples("restart.md#restart-postgresql-or-a-host"), strict=True):
+    for host, block in zip((trio.n2, trio.n1), examples("maintenance.md#restart-postgresql-or-a-host"), strict=True):
         before = query(host, "select pg_postmaster_start_time()")
         trio.type(block, on=host.name)
         assert query(host, "select pg_postmaster_start_time()") > before
@@ -98,7 +115,7 @@ def test_synchronous_mode_and_sites(trio):
     trio.follow("guarantees.md#synchronous-mode")
     trio.follow("sites.md#three-sites")
     wait_for(lambda: re.findall(r"n\d", query(trio.n1, "show synchronous_standby_names")) == ["n3"], "commits wait for the other site")
-    trio.follow("whatif.md#what-would-happen-if-a-host-failed-now", tolerated=WARNINGS)
+    trio.follow("monitoring.md#would-the-next-failure-be-survived", tolerated=WARNINGS)
     trio.n1.run("""for each in 'survive host' 'strict off' 'synchronous 1'; do replctl cluster settings $each; done
         for each in n1 n2 n3; do replctl node set $each location=default; done""")
 
@@ -134,7 +151,7 @@ def test_hooks(trio):
 
 
 def test_removal(trio):
-    leave, unregister, witness = example("nodes.md#add-or-remove-a-node").splitlines()
+    leave, unregister, witness = example("nodes.md#remove-a-node").splitlines()
     for command in (leave, unregister):
         trio.type(command)
         wait_for(lambda: query(trio.n1, "select count(*) from pg_stat_replication") == "1", "n3 has left")
@@ -144,11 +161,14 @@ def test_removal(trio):
 
 
 def test_a_replaced_host(trio):
+    settings = trio.n3.read(YAML)
     trio.n3.run(f"systemctl stop repld; pg_dropcluster --stop {PG} main; rm -r /var/lib/repld /etc/repld/*; replctl setup")
+    trio.n3.write(YAML, settings)
+    trio.n3.run("systemctl restart repld")
     trio.n3.write(f"{CONFIG}/conf.d/certificate.conf", trio.n2.read(f"{CONFIG}/conf.d/certificate.conf"))
     trio.follow("nodes.md#replace-a-broken-host")
     trio.wait_healthy()
-    assert int(query(trio.n3, "select count(*) from orders")) > 0
+    every_node_has_every_order(trio)
 
 
 def test_consumers(trio):
@@ -169,7 +189,7 @@ def test_consumers(trio):
     subscribe = example("logical-slots.md#a-subscription")
     query(n3, "create table orders (id bigint);" + (subscribe if int(PG) >= 17 else subscribe.split("WITH")[0]), "-p 5440")
     position = example("logical-slots.md#a-consumer-that-may-be-ahead")
-    release = example("logical-slots.md#how-a-consumer-is-locked-out")
+    release = example("design/slots.md#how-a-consumer-is-locked-out")
     wait_for(lambda: query(n3, "table orders", "-p 5440") and "reports|" in query(n3, position, "-p 5440"), "the subscriber has rows")
     assert "cdc" in query(n1, "select from pg_copy_logical_replication_slot('cdc', 'cdc_held');" + release)
     query(n3, "drop subscription reports", "-p 5440")
@@ -187,13 +207,22 @@ def restore_target(trio, table):
     trio.n1.run("pgbackrest --stanza=main check", "postgres")
 
 
+def test_deleted_rows(trio):
+    query(trio.n1, "create table sales (id serial primary key, customer int); insert into sales (customer) values (42), (7)")
+    restore_target(trio, "with_sales")
+    query(trio.n1, "delete from sales where customer = 42; insert into sales (customer) select 7 from generate_series(3, 100)")
+    for block in examples("restore.md#undo-a-delete"):
+        trio.type(block.replace("orders", "sales"), user="postgres")
+    assert query(trio.n1, "select count(*), sum(id), nextval('sales_id_seq') from sales") == "100|5050|101"
+
+
 def test_a_dropped_table(trio):
     restore_target(trio, "dropped")
     trio.type(example("restore.md#recover-a-dropped-table").replace("orders", "dropped"), user="postgres")
     assert query(trio.n1, "table dropped") == "1"
     timeline = query(trio.n1, "checkpoint; select timeline_id from pg_control_checkpoint()")
-    with configured(trio.n3, examples("restore.md#point-in-time-recovery")[0]):
-        trio.type(example("restore.md#before-a-major-upgrade").replace("--timeline 1", f"--timeline {timeline}"), on="n3")
+    with configured(trio.n3, examples("restore.md#restore-from-a-backup")[0]):
+        trio.type(example("design/restore.md#before-a-major-upgrade").replace("--timeline 1", f"--timeline {timeline}"), on="n3")
         assert query(trio.n3, "table dropped", "-h /run/repld -p 7433 shop") == "1"
         trio.n3.run("replctl cluster restore --inspect --end")
 
@@ -226,7 +255,7 @@ def test_a_moved_data_directory(trio):
 def test_new_clusters_from_the_backup(trio):
     n3 = trio.n3
     restore_target(trio, "elsewhere")
-    restore, create, forget = examples("restore.md#on-new-machines")
+    restore, create, forget = examples("design/restore.md#on-new-machines")
     n3.run("replctl node leave")
     trio.type(forget, on="n3")
     trio.type(restore, on="n3")
@@ -235,6 +264,6 @@ def test_new_clusters_from_the_backup(trio):
     assert query(n3, "delete from elsewhere returning current_setting('archive_mode')") == "off"
     n3.run("replctl node leave")
     trio.type(forget, on="n3")
-    with configured(n3, examples("restore.md#point-in-time-recovery")[0]):
+    with configured(n3, examples("restore.md#restore-from-a-backup")[0]):
         trio.follow("restore.md#create-a-new-cluster", on="n3")
         assert query(n3, "delete from elsewhere returning 1") == "1"
