@@ -24,7 +24,8 @@ constexpr duration reservation_claim_interval = std::chrono::milliseconds(100);
 constexpr std::chrono::hours reservation_max{24};
 constexpr std::size_t reservation_bytes_max = 4096;
 
-// A container keeps its host's boot ID, but each of its starts has a new first process.
+// For a run directory that outlasts a boot, as in a container. That also keeps its host's boot ID,
+// but each of its starts has a new first process.
 std::string current_boot() {
     return fmt::format("{}/{}", platform::boot_id().value_or(""),
                        process::start_ticks(1).value_or(0));
@@ -41,7 +42,7 @@ api::reply<api::ok_to_stop_response> refuse_stop(api::ok_to_stop_response respon
 }  // namespace
 
 std::filesystem::path host_reservation::file() const {
-    return node_.host.config.paths.state / "reservation.json";
+    return node_.host.config.paths.run / "reservation.json";
 }
 
 duration host_reservation::time_left() const {
@@ -96,7 +97,7 @@ task<result<void>> host_reservation::store(std::optional<reservation_record> rec
     const auto written = co_await node_.host.disk.run(std::move(write), reservation_disk_limit);
     if (!written)
         co_return error{errc::refused, "could not store the reservation", written.error().message,
-                        "Check the disk of the state directory. --dry-run answers without one."};
+                        "Check the directory paths.run. --dry-run answers without one."};
     held_ = std::move(record);
     show();
     node_.peers.publish_status();
@@ -169,7 +170,7 @@ task<host_reservation::answer> host_reservation::run(api::ok_to_stop_request req
     const auto is_loaded = [this] { return loaded_; };
     const bool loaded =
         co_await cluster.changes.until(is_loaded, platform::boot_now() + reservation_disk_limit);
-    if (!loaded) co_return error{errc::timed_out, "the state directory is not responding"};
+    if (!loaded) co_return error{errc::timed_out, "could not read the reservation in time"};
     if (request.release) co_return co_await release(request.dry_run, call.by);
 
     std::shared_ptr<void> claim;

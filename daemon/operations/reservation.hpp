@@ -21,7 +21,7 @@ namespace repld {
 
 struct stop_verdict;
 
-// Stored as "reservation.json" in the state directory, so that it outlasts a restart of repld.
+// Stored as "reservation.json" in the run directory: it outlasts a restart of repld, but no boot.
 struct reservation_record {
     std::string boot{};                 // it is void after any other boot
     std::chrono::milliseconds until{};  // by CLOCK_BOOTTIME
