@@ -29,6 +29,16 @@
       register: setup
       changed_when: setup.rc == 0 and (setup.stdout | from_json).changed
 
+    # Load balancers find the primary through this port, so a host without it would be unfit to take over.
+    - name: Open the HTTP port
+      ansible.builtin.shell: >-
+        grep -q '^http:' /etc/repld/repld.yaml || {
+        echo 'http: {listen: "{{ repld_http_listen }}"}' | tee -a /etc/repld/repld.yaml &&
+        systemctl reload repld{{ '-witness' if witness else '' }}; }
+      when: repld_http_listen is defined
+      register: http
+      changed_when: http.stdout != ''
+
     - name: Read the cluster status
       ansible.builtin.command: replctl cluster status --format json
       register: status
