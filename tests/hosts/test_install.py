@@ -3,17 +3,16 @@ import contextlib
 import json
 import os
 import re
-import shlex
 import shutil
-import subprocess
 
 import psycopg2
 import pytest
 
-from booted import PATIENCE, wait_for
+from booted import wait_for
 from cluster import CONFIG, PG, UNIT, in_parallel, package, postmaster
-from conftest import REPOSITORY, Lab, with_all
+from conftest import Lab, with_all
 from lab.manual import example
+from playbooks import ControlHost
 
 
 def add_application(host):
@@ -110,22 +109,12 @@ def test_setup_can_be_undone(new_cluster, sudo):
 def test_playbook(new_cluster, tmp_path):
     cluster = new_cluster()
     in_parallel(cluster.hosts, lambda host: host.run("apt-get install python3"))
+    control = ControlHost(tmp_path, cluster.hosts)
 
     def play():
         """The hosts that reported a change."""
-        # In place of ssh, whose last two arguments are the host and the command.
-        cases = "".join(f'{host.name}) exec {shlex.join(host.command())} sh -c "${{@: -1}}";;\n' for host in cluster.hosts)
-        ssh = tmp_path / "ssh"
-        ssh.write_text(f'#!/bin/bash\ncase "${{@: -2:1}}" in\n{cases}*) exit 255;;\nesac\n')
-        ssh.chmod(0o755)
-        environment = dict(os.environ, HOME=str(tmp_path), LC_ALL="C.UTF-8", ANSIBLE_SSH_EXECUTABLE=str(ssh), ANSIBLE_SSH_ARGS="",
-                           ANSIBLE_PIPELINING="1", ANSIBLE_SSH_TRANSFER_METHOD="piped", ANSIBLE_PYTHON_INTERPRETER="/usr/bin/python3",
-                           ANSIBLE_HOME=str(tmp_path), ANSIBLE_NOCOLOR="1")
-        done = subprocess.run(["ansible-playbook", "-u", "root", "-i", "inventory.ini", "-e", f"repld_packages={os.environ['REPLD_DEBS']}",
-                               "repld.yml"], cwd=f"{REPOSITORY}/config/ansible", env=environment, stdin=subprocess.DEVNULL,
-                              capture_output=True, text=True, timeout=300 * PATIENCE, check=False)
-        assert done.returncode == 0, done.stdout[-4000:] + done.stderr
-        recap = dict(re.findall(r"^(\w+) +: ok=\d+ +changed=(\d+)", done.stdout, re.M))
+        output = control.play("repld.yml", "inventory.ini")
+        recap = dict(re.findall(r"^(\w+) +: ok=\d+ +changed=(\d+)", output, re.M))
         assert len(recap) == 3
         return {name for name, changes in recap.items() if changes != "0"}
 

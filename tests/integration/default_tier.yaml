@@ -10,6 +10,7 @@ cluster:
   - test_http.py::test_codes
   - test_operations.py::test_switchover
   - test_verbs.py::test_clone_by_hand
+  - test_ok_to_stop.py::test_no_second_host_while_the_witness_reboots
 failover:
   - test_failover.py::test_crash_failover
   - test_failover.py::test_a_primary_that_is_lost_with_unsent_wal_is_rewound

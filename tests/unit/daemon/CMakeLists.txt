@@ -19,6 +19,7 @@ repld_unit(daemon
   health_test.cpp
   hooks_test.cpp
   host_facts_test.cpp
+  host_settings_test.cpp stop_verdict_test.cpp
   http_answers_test.cpp
   join_history_test.cpp
   jobs_test.cpp
