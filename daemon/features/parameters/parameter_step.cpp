@@ -37,7 +37,7 @@ api::parameter_state named_parameter(const parameter_list& all, const std::strin
 
 // ALTER SYSTEM would write an empty list of libraries as one library without a name, with which the
 // server does not start. The default is empty, so the entry is removed instead.
-std::optional<std::string> entry_for(const api::parameter_step_request& request) {
+std::optional<std::string> entry_for(const auto& request) {
     if (!request.value || !is_quoted_list(request.name)) return request.value;
     if (request.name.ends_with("_libraries") && split_list(*request.value).empty())
         return std::nullopt;
@@ -77,14 +77,28 @@ public:
                 fmt::format(R"(unrecognized configuration parameter "{}")", request_.name)};
         if (request_.what == step::read) co_return response_;
         if (request_.what == step::verify) co_return co_await verify();
-        if (auto refused = refusal(*all)) co_return std::move(*refused);
+        // The trial start uses all the values, so none may be one that is not allowed here.
+        for (const api::parameter_setting& setting : settings())
+            if (auto refused = refusal(*all, setting)) co_return std::move(*refused);
         if (request_.what == step::check) co_return co_await check();
         co_return co_await apply();
     }
 
 private:
-    [[nodiscard]] std::optional<error> refusal(const parameter_list& all) const {
-        const std::string& name = request_.name;
+    // Each change is tried with the others, but applied and undone on its own.
+    [[nodiscard]] std::vector<api::parameter_setting> settings() const {
+        std::vector<api::parameter_setting> all{{request_.name, request_.value}};
+        for (const api::parameter_setting& other : request_.together)
+            if (request_.what == api::parameter_step_request::step::check && request_.is_last() &&
+                other.name != request_.name)
+                all.push_back(other);
+        return all;
+    }
+
+    [[nodiscard]] std::optional<error> refusal(const parameter_list& all,
+                                               const api::parameter_setting& setting) const {
+        const std::string& name = setting.name;
+        const api::parameter_state state = named_parameter(all, name);
         const auto& section = node_.host.config.postgres;
         const auto allowed = section ? section->allow_parameters : std::vector<std::string>();
         if (server_.settings().standby.contains(name))
@@ -92,12 +106,12 @@ private:
                          fmt::format("{} is managed by repld", name),
                          {},
                          fmt::format("Change postgres.standby.{} in repld.yaml.", name)};
-        if (auto refused = refuse_change(response_.state, request_.value, allowed)) return refused;
-        if (!response_.state.file.empty() && response_.state.line == 0)
+        if (auto refused = refuse_change(state, setting.value, allowed)) return refused;
+        if (!state.file.empty() && state.line == 0)
             return error{
                 errc::configuration,
                 fmt::format(R"({} is overridden on the server's command line, recorded in "{}")",
-                            name, response_.state.file),
+                            name, state.file),
                 {},
                 "Remove the option from the command or the unit that starts PostgreSQL, and "
                 "restart it."};
@@ -119,20 +133,16 @@ private:
     task<step_reply> check() {
         if (node_.host.upgrading() || node_.host.joining() || !node_.server->doing().empty())
             co_return error{errc::unreachable, "repld is working on its PostgreSQL server"};
-        const auto rows = co_await session_.query_simple(
-            fmt::format("SELECT {} AS errors", postgres::config_errors_sql()), step_limit);
-        if (!rows) co_return rows.error();
-        auto errors =
-            postgres::read_config_errors(json::parse(rows->text(0, "errors"), nullptr, false));
-        std::erase_if(errors, [](const postgres::config_error& e) { return !e.blocks_reload; });
-        if (!errors.empty())
-            co_return error{errc::configuration, "PostgreSQL cannot reload its configuration",
-                            postgres::describe(errors), "Fix the configuration file first."};
+        const auto reloads = co_await check_reloadable(session_);
+        if (!reloads) co_return reloads.error();
         const auto entry = co_await stored_entry();
         if (!entry) co_return entry.error();
         response_.entry = *entry;
+        if (!request_.is_last()) co_return response_;
 
-        postgres::setting_changes change{{request_.name, entry_for(request_)}};
+        postgres::setting_changes change;
+        for (const api::parameter_setting& setting : settings())
+            change[setting.name] = entry_for(setting);
         const auto after = co_await start_obstacles(node_.host, *node_.server, std::move(change));
         if (!after) co_return after.error();
         if (after->empty()) co_return response_;
@@ -165,6 +175,7 @@ private:
         if (!altered) co_return altered.error();
         node_.events.log.info(
             fmt::format("changed {} in postgresql.auto.conf for {}", request_.name, request_.by));
+        if (!request_.is_last()) co_return response_;
         const auto reloaded = co_await server_.reload(step_limit);
         if (!reloaded) co_return reloaded.error();
         co_return response_;
@@ -229,6 +240,19 @@ task<step_reply> run_parameter_step(node_services node, api::parameter_step_requ
                         session.error().detail};
     parameter_step step(node, node.server->instance(), request, **session);
     co_return co_await step.run();
+}
+
+task<result<void>> check_reloadable(postgres::connection& session) {
+    const auto rows = co_await session.query_simple(
+        fmt::format("SELECT {} AS errors", postgres::config_errors_sql()), step_limit);
+    if (!rows) co_return rows.error();
+    auto errors =
+        postgres::read_config_errors(json::parse(rows->text(0, "errors"), nullptr, false));
+    std::erase_if(errors, [](const postgres::config_error& e) { return !e.blocks_reload; });
+    if (!errors.empty())
+        co_return error{errc::configuration, "PostgreSQL cannot reload its configuration",
+                        postgres::describe(errors), "Fix the configuration file first."};
+    co_return result<void>{};
 }
 
 std::string parameter_source(const api::parameter_state& parameter) {

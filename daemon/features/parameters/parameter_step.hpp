@@ -3,6 +3,7 @@
 
 #include "api/parameters.hpp"
 #include "node/services.hpp"
+#include "postgres/client/connection.hpp"
 
 namespace repld {
 
@@ -10,6 +11,9 @@ namespace repld {
 // a statement or a reload. Only `apply` changes anything.
 [[nodiscard]] task<api::reply<api::parameter_step_response>> run_parameter_step(
     node_services node, api::parameter_step_request request);
+
+// Errors: configuration (an error in the files makes PostgreSQL ignore reloads); those of a query.
+[[nodiscard]] task<result<void>> check_reloadable(postgres::connection& session);
 
 // "postgresql.conf:12", with the path; empty: no file sets it.
 [[nodiscard]] std::string parameter_source(const api::parameter_state& parameter);
