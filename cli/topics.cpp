@@ -63,8 +63,9 @@ const std::vector<topic>& topics() {
           "node voter", "node leave", "standby unregister", "primary unregister",
           "witness unregister", "import repmgr", "import patroni", "cluster dissolve"}},
         {"Maintenance",
-         {"node service", "node sync", "cluster parameter", "standby follow", "standby replay",
-          "cluster upgrade", "cluster password", "cluster key", "cluster cleanup"}},
+         {"node service", "node sync", "cluster parameter", "cluster hba", "standby follow",
+          "standby replay", "cluster upgrade", "cluster password", "cluster key",
+          "cluster cleanup"}},
         {"For scripts written for repmgr", {"standby register", "primary register"}},
         {"Called by systemd units", {"node start-check", "node prepare-stop"}}};
     return all;

@@ -235,6 +235,7 @@ void add_cluster_commands(CLI::App& root, command& chosen) {
     add_cluster_lost(group, chosen);
     add_settings(group, chosen);
     add_cluster_parameters(group, chosen);
+    add_cluster_hba(group, chosen);
     add_cluster_pause(group, chosen);
     add_cluster_operation(group, chosen);
     add_cluster_restart(group, chosen);

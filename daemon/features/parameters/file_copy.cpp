@@ -6,6 +6,7 @@
 #include <cctype>
 
 #include "core/strings.hpp"
+#include "features/parameters/auth_text.hpp"
 #include "features/parameters/parameter_policy.hpp"
 #include "postgres/format/debian_cluster.hpp"
 #include "postgres/format/settings_file.hpp"
@@ -21,7 +22,9 @@ line_list rule_words(const std::string& line) {
     std::size_t end = 0;
     for (bool quoted = false; end < line.size() && (quoted || line[end] != '#'); ++end)
         quoted = quoted != (line[end] == '"');
-    return split_words(line.substr(0, end));
+    line_list words = split_words(line.substr(0, end));
+    std::erase(words, "\\");  // of a continued line
+    return words;
 }
 
 bool is_from_setup(const std::string& line) {
@@ -69,11 +72,42 @@ std::string adapt_settings(const std::string& text, std::string_view own,
     return head + tail;
 }
 
+std::string merge_auth_text(const std::string& source, const std::string& own,
+                            const std::string& remote_role, const auth_exceptions& exceptions) {
+    const line_list lines = logical_lines(source);
+    std::map<line_list, std::size_t> ends;  // the index after each rule
+    for (std::size_t i = 0; i < lines.size(); ++i) ends.emplace(rule_words(lines[i]), i + 1);
+    line_list kept(lines.size() + 1);  // before each line
+    std::set<line_list> present;
+    std::size_t at = 0;
+    for (const std::string& line : logical_lines(own)) {
+        line_list words = rule_words(line);
+        if (words.empty()) continue;
+        present.insert(words);
+        if (ends.contains(words)) {
+            at = std::max(at, ends.at(words));
+        } else if (exceptions.is_accepted(line)) {
+            kept[at] += line + "\n";
+        } else if (words.size() > 4 && words[0].starts_with("host") &&
+                   words[2] == schema::hba_word(remote_role) && exceptions.is_needed(line)) {
+            words[0] = "hostssl";
+            if (!ends.contains(words)) kept[at] += line + "\n";
+        }
+    }
+    std::string merged;
+    for (std::size_t i = 0; i < lines.size(); ++i) {
+        merged += kept[i];
+        if (present.contains(rule_words(lines[i])) || !exceptions.is_accepted(lines[i]))
+            merged += lines[i] + "\n";
+    }
+    return merged + kept.back();
+}
+
 }  // namespace
 
 std::vector<std::string> active_lines(std::string_view auth_file) {
     line_list active;
-    for (const std::string& line : split_lines(auth_file))
+    for (const std::string& line : logical_lines(auth_file))
         if (const line_list words = rule_words(line); !words.empty())
             active.push_back(fmt::to_string(fmt::join(words, " ")));
     return active;
@@ -149,28 +183,18 @@ std::string relocate_paths(std::string text, const std::string& from, const std:
 }
 
 file_texts copy_auth_files(const api::file_tree& source, const api::file_tree& own,
-                           const std::filesystem::path& file, const std::string& remote_role) {
-    line_list lines = split_lines(relocate_paths(source.text, source.directory, own.directory));
-    std::map<line_list, std::size_t> ends;  // the index after each rule
-    for (std::size_t i = 0; i < lines.size(); ++i) ends.emplace(rule_words(lines[i]), i + 1);
-    line_list kept(lines.size() + 1);  // before each line
-    std::size_t at = 0;
-    for (const std::string& line : split_lines(own.text)) {
-        line_list words = rule_words(line);
-        if (words.empty()) continue;
-        if (ends.contains(words)) {
-            at = std::max(at, ends.at(words));
-        } else if (words.size() > 4 && words[0].starts_with("host") &&
-                   words[2] == schema::hba_word(remote_role)) {
-            words[0] = "hostssl";
-            if (!ends.contains(words)) kept[at] += line + "\n";
-        }
+                           const std::filesystem::path& file, const std::string& remote_role,
+                           const auth_exceptions& exceptions) {
+    const auto copy = [&](const std::string& text, const std::string& present) {
+        return merge_auth_text(relocate_paths(text, source.directory, own.directory), present,
+                               remote_role, exceptions);
+    };
+    file_texts files{{file, copy(source.text, own.text)}};
+    for (const auto& [name, text] : source.included) {
+        const auto present = own.included.find(name);
+        files[file.parent_path() / name] =
+            copy(text, present != own.included.end() ? present->second : std::string());
     }
-    std::string merged;
-    for (std::size_t i = 0; i < lines.size(); ++i) merged += kept[i] + lines[i] + "\n";
-    file_texts files{{file, merged + kept.back()}};
-    for (const auto& [name, text] : source.included)
-        files[file.parent_path() / name] = relocate_paths(text, source.directory, own.directory);
     return files;
 }
 

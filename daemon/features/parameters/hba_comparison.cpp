@@ -231,7 +231,73 @@ std::vector<std::string> mirrored_addresses(const std::string& address,
     return mirrored;
 }
 
+enum class hba_match { no, maybe, yes };
+
+hba_match match_database(const std::string& name, const hba_client& client) {
+    if (name.starts_with('@')) return hba_match::maybe;
+    if (client.replication) return name == "replication" ? hba_match::yes : hba_match::no;
+    if (name == "all" || name == client.database ||
+        (name == "sameuser" && client.database == client.user))
+        return hba_match::yes;
+    return name.starts_with('/') || name == "samerole" || name == "samegroup" ? hba_match::maybe
+                                                                              : hba_match::no;
+}
+
+hba_match match_user(const std::string& name, const hba_client& client) {
+    if (name == "all" || name == client.user) return hba_match::yes;
+    return name.find_first_of("+/@") == 0 ? hba_match::maybe : hba_match::no;
+}
+
+hba_match match_address(const api::hba_rule& rule, const hba_client& client) {
+    if (rule.type == "local" || rule.address == "all") return hba_match::yes;
+    const std::string network = address_prefix(rule.address);
+    const std::string host = address_prefix(client.address);
+    if (network.ends_with('/') || host.ends_with('/'))
+        return network == host ? hba_match::yes : hba_match::maybe;
+    return host.starts_with(network) ? hba_match::yes : hba_match::no;
+}
+
+hba_match match_rule(const api::hba_rule& rule, const hba_client& client, transport by) {
+    if (rule.type.empty()) return hba_match::maybe;
+    if (std::ranges::count(transports_of(rule.type), by) == 0) return hba_match::no;
+    const auto best = [&client](const std::vector<std::string>& names, const auto& match) {
+        hba_match found = hba_match::no;
+        for (const std::string& name : names) found = std::max(found, match(name, client));
+        return found;
+    };
+    return std::min({best(rule.databases, match_database), best(rule.users, match_user),
+                     match_address(rule, client)});
+}
+
+login_prediction predict_by(const std::vector<api::hba_rule>& rules, const hba_client& client,
+                            transport by) {
+    bool certain = true;
+    for (const api::hba_rule& rule : rules) {
+        const hba_match match = match_rule(rule, client, by);
+        if (match == hba_match::no) continue;
+        certain = certain && match == hba_match::yes;
+        if (admits(&rule)) return {certain ? login_outcome::admitted : login_outcome::unknown};
+        if (match == hba_match::yes) return {login_outcome::locked_out, hba_rule_name(rule)};
+    }
+    return {};
+}
+
 }  // namespace
+
+login_prediction predict_login(const std::vector<api::hba_rule>& rules, const hba_client& client) {
+    if (client.address.empty()) return predict_by(rules, client, transport::local);
+    login_prediction best = predict_by(rules, client, transport::plain);
+    if (login_prediction tls = predict_by(rules, client, transport::ssl); tls.is < best.is)
+        best = std::move(tls);
+    // Few clients have Kerberos credentials, so only a rule for nothing else suggests it.
+    const auto is_for_gss = [&client](const api::hba_rule& rule) {
+        return rule.type == "hostgssenc" && admits(&rule) &&
+               match_rule(rule, client, transport::gss) != hba_match::no;
+    };
+    if (best.is == login_outcome::locked_out && std::ranges::any_of(rules, is_for_gss))
+        return {login_outcome::unknown};
+    return best;
+}
 
 std::vector<api::difference> compare_hba(const api::node_configuration& primary,
                                          const api::node_configuration& standby,

@@ -18,6 +18,26 @@ inline constexpr const char* sync_hint =
                                                        const api::node_configuration& standby,
                                                        const std::string& remote_role);
 
+// One login. Its transport is unknown: libpq tries TLS and falls back.
+struct hba_client {
+    std::string database;
+    std::string user;
+    std::string address{};  // an IP address or a host name; empty: the local socket
+    bool replication = false;
+};
+
+// Unknown: it depends on a group, a regular expression, a host name or an unread file.
+enum class login_outcome { admitted, unknown, locked_out };
+
+struct login_prediction {
+    login_outcome is = login_outcome::locked_out;
+    std::string rejected_by{};  // the name of a rule; empty: none matches
+};
+
+// Whether the rules let the client try to authenticate.
+[[nodiscard]] login_prediction predict_login(const std::vector<api::hba_rule>& rules,
+                                             const hba_client& client);
+
 // "host shop app 10.0.0.0/8"
 [[nodiscard]] std::string hba_rule_name(const api::hba_rule& rule);
 

@@ -2,24 +2,12 @@
 #pragma once
 
 #include <string>
-#include <vector>
 
-#include "api/parameters.hpp"
-#include "features/parameters/config_files.hpp"
+#include "features/parameters/auth_plan.hpp"
 
 namespace repld {
 
-struct sync_side {
-    api::node_configuration configuration{};
-    api::config_files files{};
-};
-
-struct sync_plan {
-    std::vector<api::sync_change> changes{};
-    file_texts files{};  // to be written
-};
-
-// Accepted differences are no changes. A file with both accepted and other ones is skipped.
+// Accepted differences are no changes.
 [[nodiscard]] sync_plan plan_sync(const sync_side& source, const sync_side& own,
                                   const config_paths& paths, const std::string& remote_role);
 
