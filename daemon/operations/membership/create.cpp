@@ -174,7 +174,7 @@ task<result<postgres::observation>> adopt_marked(const node_services& ctx,
             "paths.state points to a different one.",
             "To be part of that cluster, use \"replctl node join ADDRESS\". If none of its nodes "
             "will ever run again, use --adopt-marked. For a copy that is to run beside it, see "
-            "\"From a snapshot\" in docs/restore.md."};
+            "\"From a snapshot\" in docs/design/restore.md."};
     const bool standby = seen.core.state == server_state::standby && seen.core.position;
     if (!standby && seen.core.state != server_state::primary)
         co_return error{errc::refused, "PostgreSQL is not running on this host", seen.core.reason,
@@ -231,7 +231,7 @@ std::optional<error> why_no_creator(const node_services& ctx) {
         return error{errc::refused,
                      fmt::format("this node is already a member of cluster \"{}\"", d.cluster), "",
                      "A new cluster needs a host that is in none. To free this one, see \"Taking "
-                     "repld off\" in docs/footprint.md."};
+                     "repld off\" in docs/uninstall.md."};
     if (ctx.server == nullptr)
         return error{errc::refused, "a witness cannot create a cluster", "",
                      "Run \"replctl cluster create\" on the host of the PostgreSQL primary."};

@@ -176,7 +176,7 @@ std::string what_stays(const leave_context& ctx) {
     const config::host_config& config = ctx.host.config;
     const bool by_key = ctx.proofs.secrets().key().has_value();
     return fmt::format(
-        "the {} key ({}) and the state directory ({}){} remain on this host; see docs/footprint.md "
+        "the {} key ({}) and the state directory ({}){} remain on this host; see docs/uninstall.md "
         "to remove them",
         by_key ? "cluster" : "private",
         (by_key ? config.peer.key_file : config.peer.private_key_file).string(),
