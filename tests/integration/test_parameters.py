@@ -83,6 +83,38 @@ def test_a_parameter_is_set_read_back_and_reset(lab):
         assert parameter(lab["n1"], name, "--reset").code == 0
 
 
+def test_several_parameters_are_checked_together_and_changed_all_or_none(lab):
+    before = stored(lab)
+    for words, code in ((("work_mem=8MB", "wrok_mem=1MB"), 2), (("maintenance_work_mem=lots", "work_mem=8MB"), 2),
+                        (("archive_command=cp %p /x", "work_mem=8MB"), 2),
+                        (("max_connections=30", "superuser_reserved_connections=35"), 2),  # each is valid alone
+                        (("work_mem=8MB", "WORK_MEM=9MB"), 1), (("work_mem", "8MB", "jit"), 1), (("work_mem", "8MB", "--reset"), 1),
+                        (("work_mem=8MB", "jit=off", "--dry-run"), 0), (("--show", "work_mem", "jit"), 0)):
+        assert parameter(lab["n1"], *words).code == code and stored(lab) == before, words
+
+    assert parameter(lab["n1"], "superuser_reserved_connections", "150").code == 2
+    done = lab["n2"].replctl("cluster", "parameter", "superuser_reserved_connections=150", "max_connections=200", "work_mem", "8MB",
+                             "log_line_prefix", "[%m,%p]", "application_name=a=b", form="json", limit=240)
+    assert [len(each["nodes"]) for each in done.json["parameters"]] == [3] * 5 and done.json["parameters"][1]["nodes"][0]["state"]["needs_restart"]
+    assert {(host.value("show work_mem"), host.value("show log_line_prefix")) for host in lab.data_hosts()} == {("8MB", "[%m,%p]")}
+    assert all("application_name = 'a=b'" in text for text in stored(lab))
+    assert parameter(lab["w"], "--show", "work_mem", "max_connections").out.count("pending restart") == 3
+    assert parameter(lab["n1"], "--reset", *(each["name"] for each in done.json["parameters"])).code == 0
+    assert stored(lab) == before
+
+
+def test_a_late_failure_takes_back_every_parameter(lab):
+    before = stored(lab)
+    blocker = os.path.join(lab["n1"].data, "postgresql.auto.conf.tmp")
+    os.mkdir(blocker)  # ALTER SYSTEM fails on the primary, which comes last
+    try:
+        failed = parameter(lab["n2"], "work_mem=8MB", "jit=off")
+    finally:
+        os.rmdir(blocker)
+    assert failed.code in (5, 6) and '"n1"' in failed.err and stored(lab) == before, failed
+    assert {host.value("show work_mem") for host in lab.data_hosts()} == {"4MB"}
+
+
 def test_a_pending_restart_is_shown_until_the_change_is_taken_back(lab):
     done = parameter(lab["n1"], "max_locks_per_transaction", "128")
     assert done.code == 0 and done.out.count("pending restart (now 64)") == 3, done

@@ -8,6 +8,7 @@
 #include "api/status.hpp"
 #include "api/switchover.hpp"
 #include "catch.hpp"
+#include "features/remote/remote_policy.hpp"
 
 using namespace repld;
 
@@ -93,4 +94,29 @@ TEST_CASE("what daemons ask each other for is nothing for the local socket") {
     for (const char* theirs :
          {"join.finish", "unsent wal", "cluster secrets", "node secrets", "own status"})
         CHECK_FALSE(may_ask(person, theirs, nullptr));
+}
+
+TEST_CASE("a remote request has only listed arguments, and a witness only reads") {
+    const json none = json::object();
+    for (const char* command : {"node status", "node check"})
+        CHECK_FALSE(refuse_remote(command, none, node_role::witness));
+    for (const char* command : {"node service", "node rejoin", "standby clone", "node sync"}) {
+        CHECK_FALSE(refuse_remote(command, {{"dry_run", true}}, node_role::data));
+        CHECK(refuse_remote(command, {{"dry_run", true}}, node_role::witness));
+    }
+    for (const char* key : {"command", "tablespaces", "by_links", "by", "of_a_later_version"})
+        CHECK(refuse_remote("standby clone", {{key, "x"}}, node_role::data));
+    for (const char* command : {"node join", "cluster restore", "cluster hba", "on node"})
+        CHECK(refuse_remote(command, none, node_role::data));
+}
+
+TEST_CASE("advice from another node says where to run its command") {
+    const auto hint = [](const char* text) {
+        return name_node_in_reply({{"error", {{"hint", text}}}}, "n2")["error"]["hint"];
+    };
+    CHECK(hint(R"(This node is full. Run "replctl standby clone --discard".)") ==
+          R"(Node "n2" is full. Run "replctl standby clone --discard" on "n2".)");
+    for (const char* text : {R"(Run "replctl node rejoin" on "n3".)", R"("replctl cluster show")",
+                             R"("replctl standby clone --command "x"" on "n2")"})
+        CHECK(hint(text) == text);
 }

@@ -1,5 +1,6 @@
 // The pure parts of `node sync` and of the configuration that a join copies.
 #include "catch.hpp"
+#include "features/parameters/auth_text.hpp"
 #include "features/parameters/file_copy.hpp"
 #include "features/parameters/sync_plan.hpp"
 #include "postgres/format/settings_file.hpp"
@@ -101,4 +102,53 @@ TEST_CASE("a sync plans rules, their order and parameters, but nothing accepted"
     own.configuration.hba = {{"host", {"shop"}, {"report"}, "10.0.0.0/8", "md5"}};
     own.configuration.accepted.insert("pg_hba.conf");
     CHECK((plan().changes.empty() && plan().files.empty()));
+}
+
+TEST_CASE("a lockout is predicted only where the text of the rules proves it", "[sync]") {
+    using enum login_outcome;
+    const auto outcome = [](const std::string& text, bool replication = true) {
+        const file_texts files{{"/etc/hba", text},
+                               {"/etc/roles", "other, repld\n"},
+                               {"/etc/hba.d/1.conf", "host replication all all reject\n"}};
+        const hba_client member{"repld", "repld", "10.0.0.2", replication};
+        return predict_login(hba_rules_from(files, "/etc/hba"), member).is;
+    };
+    const std::string admits = "host replication repld 10.0.0.0/24 md5\n";
+    CHECK(outcome(admits) == admitted);
+    CHECK(outcome(admits, false) == locked_out);
+    CHECK(outcome("host all all all md5\n") == locked_out);
+    CHECK(outcome("host all, replication @roles \\\n 10.0.0.0 255.0.0.0 md5 # x\n") == admitted);
+    CHECK(outcome("host replication repld 10.0.1.0/24 md5\n") == locked_out);
+    CHECK(outcome("host replication all 10.0.0.2/32 reject\n" + admits) == locked_out);
+    CHECK(outcome("hostnossl replication all all reject\n" + admits) == admitted);
+    CHECK(outcome("include_dir hba.d\n" + admits) == locked_out);
+    CHECK(outcome("include hba\n" + admits) == admitted);
+    for (const char* text :
+         {"host replication +members all md5\n", "host replication all samenet md5\n",
+          "host replication all db2.example.com md5\n", "include /elsewhere/hba\n"})
+        CHECK(outcome(text) == unknown);
+}
+
+TEST_CASE("an accepted difference stays, or its file is not replaced", "[sync]") {
+    const std::string wide = "host shop app 10.1.0.0/16 scram-sha-256\n";
+    const std::string added = "host shop etl all md5\n";
+    const config_paths paths{"/c", "/hba", "/ident"};
+    const auto plan = [&](const std::string& own_rule, const char* accepted) {
+        sync_side source;
+        sync_side own;
+        source.files.hba.text = wide + added;
+        own.files.hba.text = own_rule + wide;
+        for (sync_side* side : {&source, &own})
+            side->configuration.hba = rules_after(*side, {}, paths);
+        own.configuration.accepted = {accepted};
+        return plan_auth_files(source, own, paths, "repld", std::nullopt);
+    };
+    const std::string narrow = "host shop app 10.1.2.0/24 trust\n";
+    CHECK(plan(narrow, "jit").files.at("/hba") == wide + added);
+    CHECK(plan(narrow, "host shop app *").files.at("/hba") == narrow + wide + added);
+    // `cluster diff` names this difference after the source's rule.
+    const sync_plan skipped = plan(narrow, "host shop app 10.1.0.0/16");
+    REQUIRE(skipped.changes.size() == 1);
+    CHECK(skipped.changes[0].what == api::sync_change::action::skip);
+    CHECK(skipped.files.empty());
 }
