@@ -17,6 +17,7 @@
 #include "node/unprotected.hpp"
 #include "platform/boottime.hpp"
 #include "policy/advice.hpp"
+#include "report/doctor/access.hpp"
 #include "report/doctor/clock_survey.hpp"
 #include "report/doctor/connections.hpp"
 #include "report/doctor/doctor_checks.hpp"
@@ -85,6 +86,13 @@ task<bool> collect_unsaved_tables(const doctor_context& c, api::node_report& rep
     co_return true;
 }
 
+task<bool> collect_access(const doctor_context& c, api::node_report& report) {
+    auto read = async::job(read_access_facts, c.host.config, c.cluster.own_member().conninfo);
+    const auto facts = co_await c.host.disk.run(std::move(read), disk_facts_limit);
+    if (facts) report.access = check_node_access(*facts);
+    co_return true;
+}
+
 api::credential_facts credentials_of(const doctor_context& c) {
     api::credential_facts facts{c.proofs.secrets().key().has_value()};
     facts.key_origin = c.proofs.secrets().key_origin();
@@ -118,7 +126,7 @@ task<api::reply<api::node_report>> make_node_report(const doctor_context& c) {
     report.credentials = credentials_of(c);
     std::vector<task<bool>> collectors;
     for (const auto collect : {collect_host, collect_tablespaces, collect_server,
-                               collect_connections, collect_unsaved_tables})
+                               collect_connections, collect_unsaved_tables, collect_access})
         collectors.push_back(collect(c, report));
     co_await all_of(std::move(collectors));
     report.guard_normal_priority = guard_has_normal_priority(c);

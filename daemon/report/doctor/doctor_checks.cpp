@@ -271,6 +271,10 @@ void check_disks(const examined_node& n, finding_sink& out) {
                severity_level::warning);
 }
 
+void list_access_findings(const examined_node& n, finding_sink& out) {
+    for (const diagnostic& found : n.report.access) out.add(found);
+}
+
 void check_units(const examined_node& n, finding_sink& out) {
     if (!n.report.host) return;
     const api::unit_facts& units = n.report.host->units;
@@ -507,6 +511,7 @@ constexpr host_check host_checks[] = {
     {check_latency},
     {check_disks},
     {check_units},
+    {list_access_findings},
     {check_other_managers},
     {check_repmgr_leftovers},
     {check_tablespace_disks, true},
