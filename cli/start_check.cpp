@@ -19,6 +19,7 @@
 #include "postgres/format/controldata.hpp"
 #include "postgres/format/member_mark.hpp"
 #include "postgres/format/settings_file.hpp"
+#include "postgres/format/setup_lines.hpp"
 #include "postgres/format/unlogged_files.hpp"
 #include "postgres/gate/gate_setting.hpp"
 #include "postgres/gate/gate_state.hpp"
@@ -95,6 +96,10 @@ private:
     // repld does, and an upgrade by hand during a pause changes both.
     [[nodiscard]] std::optional<error> why_not_start() const {
         if (!config_) return std::nullopt;
+        // Nothing would start the server of a host that is in no cluster again.
+        if (is_there(look_at(found_.data_directory / postgres::mark_name)))
+            if (auto awaited = postgres::why_address_is_awaited(found_.data_directory))
+                return awaited;
         auto facts = postgres::read_directory_facts(found_.data_directory, config_->paths.state);
         // A state directory that cannot be read does not keep a standby down.
         if (!is_there(look_at(facts.rewind_marker))) facts.rewind_marker.clear();

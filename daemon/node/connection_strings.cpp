@@ -1,6 +1,7 @@
 #include "connection_strings.hpp"
 
 #include "config/server_files.hpp"
+#include "postgres/client/channel_binding.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/client/session_settings.hpp"
 
@@ -14,6 +15,7 @@ std::string connection_strings::upstream(node_id of) const {
 std::string connection_strings::streaming(const std::string& theirs) const {
     auto parsed = known_.parse(theirs);
     if (!parsed) return {};
+    parsed = postgres::with_implied_tls(std::move(*parsed));
     const auto own = known_.parse(config_.postgres ? config_.postgres->conninfo : std::string());
     if (own) parsed = postgres::with_own_files(std::move(*parsed), *own);
     parsed->set("application_name", config_.node.name);

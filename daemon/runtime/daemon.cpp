@@ -47,7 +47,8 @@ task<result<void>> node_daemon::start(net::control_server* startup) {
     const result<void> addresses = node_.listening.take();
     // Beside other nodes it waits for its address, since a start anew would be theirs too.
     const bool patient = node_.core.core().durable().in_cluster() || node_.shared != nullptr;
-    if (!addresses && !patient) co_return addresses;
+    // At boot, the host may get its address only later.
+    if (!addresses && !patient && addresses.error().code != errc::unreachable) co_return addresses;
     node_.listening.note(addresses);
     if (node_.guard)
         node_.guard->connect({[this](event e) { node_.core.feed(std::move(e)); },

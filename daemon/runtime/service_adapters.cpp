@@ -5,6 +5,7 @@
 #include "config/endpoint.hpp"
 #include "node/limits.hpp"
 #include "node/reporting.hpp"
+#include "postgres/client/channel_binding.hpp"
 #include "report/status/status_exchange.hpp"
 #include "runtime/local_node.hpp"
 
@@ -37,6 +38,10 @@ public:
             // Every member knows this entry, so it must not contain a password.
             if (const auto parsed = postgres::conninfo::parse(config.postgres->conninfo))
                 m.conninfo = parsed->without("password").without("sslpassword").to_string();
+            // The cluster has decided that; see operations/membership/binding.hpp.
+            if (const member* known = find(m.id))
+                m.conninfo =
+                    postgres::with_binding(m.conninfo, postgres::requires_binding(known->conninfo));
         }
         m.location = config.node.location;
         m.priority = config.node.priority;

@@ -253,6 +253,7 @@ bool server_host::streams_as_itself(const postgres::observation& seen) {
     constexpr const char* name = "application_name";
     return !wanted || !has || !wanted->get(name) ||
            ((has->get(name) == wanted->get(name) || has->get(name) == postgres::catch_up_name) &&
+            has->get("channel_binding") == wanted->get("channel_binding") &&
             seen.primary_slot_name == postgres::slot_name(context_.cluster.id()));
 }
 

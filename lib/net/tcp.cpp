@@ -162,12 +162,15 @@ result<void> listen_on(asio::ip::tcp::acceptor& acceptor, const std::string& hos
         code = open_acceptor(acceptor, {asio::ip::address_v4::any(), port});
     }
     if (!code) return {};
-    return repld::error{.code = errc::io,
-                        .message = fmt::format("could not listen on \"{}:{}\"", host, port),
-                        .detail = code.message(),
-                        .hint = code == asio::error::address_in_use
-                                    ? "Is another repld or another program already using this port?"
-                                    : ""};
+    repld::error failure{errc::io, fmt::format("could not listen on \"{}:{}\"", host, port),
+                         code.message()};
+    if (code == asio::error::address_in_use)
+        failure.hint = "Is another repld or another program already using this port?";
+    if (code == boost::system::errc::address_not_available) {
+        failure.code = errc::unreachable;
+        failure.hint = "If this host's address has changed, update \"listen\" in repld.yaml.";
+    }
+    return failure;
 }
 
 std::uint16_t port_of(const asio::ip::tcp::acceptor& acceptor) {

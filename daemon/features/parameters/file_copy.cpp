@@ -205,6 +205,10 @@ file_texts copy_settings_files(const api::config_files& source, const api::confi
     for (const auto& [path, text] : own.settings.included)
         for (const auto& [name, value] : operator_settings(text))
             if (!is_include(name)) dropped.insert(name);
+    // Setup names the node's address on a host whose other addresses must stay closed.
+    for (const auto& [path, text] : own.settings.included)
+        if (postgres::find_setting(text, "listen_addresses").value_or("*") != "*")
+            dropped.insert("listen_addresses");
     const auto adapt = [&](std::string text, std::string_view before) {
         text = relocate_paths(std::move(text), source.data_directory, own.data_directory);
         if (source.settings.directory != source.data_directory)

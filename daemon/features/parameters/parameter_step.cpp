@@ -7,6 +7,8 @@
 #include "async/delay.hpp"
 #include "features/parameters/parameter_policy.hpp"
 #include "platform/boottime.hpp"
+#include "postgres/client/channel_binding.hpp"
+#include "postgres/format/setup_lines.hpp"
 #include "postgres/gate/gate_setting.hpp"
 #include "postgres/server/session/reload_errors.hpp"
 #include "server/inspect/next_start.hpp"
@@ -107,6 +109,13 @@ private:
                          {},
                          fmt::format("Change postgres.standby.{} in repld.yaml.", name)};
         if (auto refused = refuse_change(state, setting.value, allowed)) return refused;
+        if (name == "ssl" && !postgres::is_on(setting.value.value_or("on")) &&
+            postgres::requires_tls(node_.cluster.own_member().conninfo))
+            return error{errc::configuration,
+                         "the other members could not connect to this node without TLS",
+                         {},
+                         "First replace channel_binding with sslmode=prefer in postgres.conninfo, "
+                         "and \"hostssl\" with \"host\" in pg_hba.conf, on every data node."};
         if (!state.file.empty() && state.line == 0)
             return error{
                 errc::configuration,

@@ -18,8 +18,10 @@
 #include "node/limits.hpp"
 #include "operations/join/join_server.hpp"
 #include "operations/membership/after_patroni.hpp"
+#include "operations/membership/binding.hpp"
 #include "operations/membership/entry.hpp"
 #include "operations/rejoin/clone.hpp"
+#include "postgres/client/channel_binding.hpp"
 #include "server/inspect/reach.hpp"
 
 namespace repld {
@@ -231,6 +233,7 @@ task<result<void>> become_member(const join_context& ctx, const api::admission& 
     const auto entered = co_await ctx.cluster.request(std::move(enter), member_limit);
     if (!entered) co_return entered;
     api::join_finish_request finish{ctx.cluster.own_member(), request.replace_member};
+    finish.joiner.conninfo = co_await conninfo_of_joiner(ctx, ctx.proofs, admitted.conninfo);
     finish.joiner.upstream = admitted.upstream.value_or(0);
     // Without a key the token is used again. It is valid only on the node that made it.
     const bool by_key = ctx.proofs.secrets().key().has_value();
@@ -287,7 +290,8 @@ task<join_reply> describe_joined(const join_context& ctx, const api::admission& 
     // A standby that others cannot reach streams all the same, and could be promoted. Then nobody
     // would follow it.
     const auto address =
-        co_await check_own_address(ctx.host, ctx.proofs.secrets().passfile(), true);
+        co_await check_own_address(ctx.host, ctx.proofs.secrets().passfile(), true,
+                                   postgres::requires_binding(ctx.cluster.own_member().conninfo));
     if (address.unreachable)
         reply.notices.push_back(fmt::format(
             "could not connect to this server using postgres.conninfo ({} {}); no standby could "

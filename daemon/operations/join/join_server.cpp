@@ -10,8 +10,10 @@
 #include "operations/join/join_config.hpp"
 #include "operations/join/join_history.hpp"
 #include "operations/join/replay_pursuit.hpp"
+#include "operations/membership/binding.hpp"
 #include "operations/rejoin/clone.hpp"
 #include "operations/streaming.hpp"
+#include "postgres/client/channel_binding.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/client/silence.hpp"
@@ -189,7 +191,8 @@ task<result<void>> check_primary_accepts(const host_service& host, std::string l
     if (const auto theirs = postgres::conninfo::parse(conninfo))
         for (const auto& line : schema::hba_lines(
                  theirs->get("user").value_or("repld"), theirs->get("dbname").value_or("repld"),
-                 {schema::refused_host(cause, host.config.peer.advertise.host)}))
+                 {schema::refused_host(cause, host.config.peer.advertise.host)},
+                 postgres::requires_tls(*theirs)))
             hint += "\n  " + line;
     if (auto other = certificate_hint(cause)) hint = std::move(*other);
     if (postgres::is_wrong_password(reached.error()))
@@ -403,8 +406,8 @@ task<result<void>> start_and_follow(const join_context& ctx, const api::admissio
             streams = *verified || ctx.server->last().replay > seen.replay;
         }
         if (streams) {
-            const auto own =
-                co_await check_own_address(ctx.host, ctx.proofs.secrets().passfile(), true);
+            const auto own = co_await check_own_address(ctx.host, ctx.proofs.secrets().passfile(),
+                                                        true, postgres::requires_binding(conninfo));
             if (own.wrong) co_return *own.wrong;
             co_return result<void>{};
         }
@@ -552,7 +555,8 @@ task<result<void>> prepare_server(const join_context& ctx, const api::admission&
         co_return done;
     }
     const bool running = co_await runs_or_starts(ctx);
-    const auto own = co_await check_own_address(ctx.host, ctx.proofs.secrets().passfile(), running);
+    const auto own = co_await check_own_address(ctx.host, ctx.proofs.secrets().passfile(), running,
+                                                postgres::requires_binding(conninfo));
     if (own.wrong) co_return *own.wrong;
 
     // The next attempt would use the copied data.
@@ -564,6 +568,7 @@ task<result<void>> prepare_server(const join_context& ctx, const api::admission&
         run.notices.emplace_back(
             "the old data is kept as \"*repld-old-N\" next to the data directory, or inside it "
             "if that is a mount point; remove it when it is no longer needed");
+    if (clone || !running) co_await follow_cluster_tls(ctx, conninfo, run.notices);
     if (admitted.files && (clone || !running))
         done = co_await start_with_primary_files(ctx, *admitted.files, run);
     if (!done) co_return done;

@@ -10,12 +10,15 @@
 #include "node/join_state.hpp"
 #include "node/limits.hpp"
 #include "operations/membership/after_patroni.hpp"
+#include "operations/membership/binding.hpp"
 #include "operations/membership/former_members.hpp"
 #include "platform/files.hpp"
+#include "postgres/client/channel_binding.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/client/passfile.hpp"
 #include "postgres/format/member_mark.hpp"
+#include "postgres/format/networks.hpp"
 #include "postgres/server/control/rule.hpp"
 #include "postgres/server/server_controller.hpp"
 #include "schema/cluster_objects.hpp"
@@ -292,10 +295,21 @@ std::optional<create_reply> created_before(const node_services& ctx,
     return reply;
 }
 
-// The hosts that will join are not known yet; samenet stands for the networks of this server. As
-// for `replctl setup`, a rule for other hosts that names the role counts as complete.
-task<std::vector<std::string>> missing_hba_lines(server_service& server,
-                                                 const schema::cluster_objects& objects) {
+// The hosts that will join are not known yet, so these are the lines of `replctl setup`. As there,
+// a rule for other hosts that names the role counts as complete.
+task<std::vector<std::string>> missing_hba_lines(const node_services& ctx,
+                                                 const schema::cluster_objects& objects,
+                                                 std::string conninfo) {
+    std::vector<std::string> own;
+    if (const auto parsed = postgres::conninfo::parse(conninfo))
+        own.push_back(parsed->get("hostaddr").value_or(parsed->get("host").value_or("")));
+    std::erase_if(own, [](const std::string& host) { return !postgres::is_ip_address(host); });
+    std::function<result<std::vector<std::string>>()> find = [own] {
+        return result<std::vector<std::string>>(
+            postgres::member_networks(postgres::local_interfaces(), own));
+    };
+    const auto networks = co_await ctx.host.disk.run(std::move(find), ask_limit);
+    server_service& server = *ctx.server;
     std::vector<std::string> lines;
     const std::vector<std::string> databases{objects.database, "replication"};
     for (const std::string& database : databases) {
@@ -306,10 +320,11 @@ task<std::vector<std::string>> missing_hba_lines(server_service& server,
             postgres::quote_literal(database), postgres::quote_literal(objects.role));
         const auto rules = co_await server.instance().query_value(std::move(sql), ask_limit);
         if (rules && *rules != "0") continue;
-        lines.push_back(
-            fmt::format("host {} {} samenet scram-sha-256",
-                        &database == &databases.front() ? schema::hba_word(database) : database,
-                        schema::hba_word(objects.role)));
+        for (const std::string& network : networks.value_or(std::vector<std::string>{"NETWORK"}))
+            lines.push_back(fmt::format(
+                "{} {} {} {} scram-sha-256", postgres::requires_tls(conninfo) ? "hostssl" : "host",
+                &database == &databases.front() ? schema::hba_word(database) : database,
+                schema::hba_word(objects.role), network));
     }
     co_return lines;
 }
@@ -327,8 +342,9 @@ task<create_reply> create_on_primary(const create_context& ctx, api::create_resp
     auto plan = co_await schema::plan_cluster_objects(objects, std::chrono::seconds(10));
     if (!plan) co_return plan.error();
     response.steps = plan->statements;
-    response.pg_hba = co_await missing_hba_lines(*ctx.server, objects);
     std::vector<std::string> notices = replication_notices(seen, settings);
+    const std::string conninfo = co_await conninfo_of_founder(ctx, notices);
+    response.pg_hba = co_await missing_hba_lines(ctx, objects, conninfo);
     if (response.dry_run) co_return create_reply(std::move(response), std::move(notices));
 
     const auto key = co_await ensure_key(ctx);
@@ -351,13 +367,14 @@ task<create_reply> create_on_primary(const create_context& ctx, api::create_resp
         co_return begun.error();
     auto made = co_await schema::create_cluster_objects(objects, std::chrono::seconds(60));
     if (!made) co_return made.error();
-    const address_check address =
-        co_await check_own_address(ctx.host, ctx.proofs.secrets().passfile(), true);
+    const address_check address = co_await check_own_address(
+        ctx.host, ctx.proofs.secrets().passfile(), true, postgres::requires_binding(conninfo));
     if (address.wrong) co_return *address.wrong;
     create_cluster create;
     create.cluster = response.cluster;
     create.system_identifier = seen.system_identifier;
     create.self = ctx.cluster.own_member();
+    create.self.conninfo = conninfo;
     create.settings = settings;
     create.position = *seen.core.position;
     const auto created = co_await ctx.cluster.request(std::move(create), commit_limit);

@@ -9,15 +9,17 @@
 #include "config/endpoint.hpp"
 #include "features/security/proofs.hpp"
 #include "net/call_peer.hpp"
+#include "operations/membership/binding.hpp"
+#include "postgres/client/channel_binding.hpp"
 #include "server/inspect/reach.hpp"
 
 namespace repld {
 
 namespace {
 
-// This node's entry with the addresses in repld.yaml; nothing if it has them already. Everything
-// else stays as the cluster has decided.
-std::optional<member> changed_entry(const cluster_service& cluster) {
+// This node's entry with the addresses in repld.yaml; nothing if it is not this node's to change.
+// Everything else stays as the cluster has decided.
+std::optional<member> configured_entry(const cluster_service& cluster) {
     const member* known = cluster.find(cluster.id());
     if (known == nullptr || known->leaving || known->identity != cluster.durable().identity)
         return std::nullopt;
@@ -25,7 +27,6 @@ std::optional<member> changed_entry(const cluster_service& cluster) {
     member wanted = *known;
     wanted.address = configured.address;
     wanted.conninfo = configured.conninfo;
-    if (wanted == *known) return std::nullopt;
     return wanted;
 }
 
@@ -49,13 +50,22 @@ task<result<api::daemon_report>> daemon_status_at(const node_services& ctx,
 
 task<std::string> keep_own_entry(const node_services& ctx, const host_proofs& proofs) {
     const cluster_service& cluster = ctx.cluster;
-    const auto wanted = changed_entry(cluster);
+    auto wanted = configured_entry(cluster);
     if (!wanted || ctx.host.joining() || cluster.leader() == 0 || cluster.state()->switchover)
         co_return std::string();
+    const member known = *cluster.find(cluster.id());
+    if (*wanted == known) {
+        const std::string conninfo = co_await conninfo_of_member(ctx, proofs, known.conninfo);
+        // Other attributes may have changed meanwhile.
+        wanted = configured_entry(cluster);
+        if (!wanted || conninfo == known.conninfo) co_return std::string();
+        wanted->conninfo = conninfo;
+    }
     const std::string keeps = "could not update this node's member entry";
-    if (ctx.server != nullptr && wanted->conninfo != cluster.find(cluster.id())->conninfo) {
+    if (ctx.server != nullptr && wanted->conninfo != known.conninfo) {
         const address_check own =
-            co_await check_own_address(ctx.host, proofs.secrets().passfile(), true);
+            co_await check_own_address(ctx.host, proofs.secrets().passfile(), true,
+                                       postgres::requires_binding(wanted->conninfo));
         if (own.wrong)
             co_return fmt::format("{}: {}: {}", keeps, own.wrong->message, own.wrong->detail);
         if (own.unreachable)

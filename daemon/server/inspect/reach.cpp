@@ -10,6 +10,7 @@
 #include "logging/redact.hpp"
 #include "node/services.hpp"
 #include "platform/boottime.hpp"
+#include "postgres/client/channel_binding.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "schema/hba_lines.hpp"
@@ -158,7 +159,23 @@ std::string pgpassword_hint(const std::string& node) {
 }
 
 std::optional<std::string> certificate_hint(const std::string& failure) {
-    if (failure.find("certificate") == std::string::npos) return std::nullopt;
+    const auto mentions = [&](const char* text) {
+        // outside text
+        return failure.find(text) != std::string::npos;
+    };
+    if (mentions("server does not support SSL"))
+        return "Set ssl = on for that server, or run \"replctl setup --tls\" on its host. To do "
+               "without TLS, replace channel_binding with sslmode=prefer in its postgres.conninfo.";
+    if (mentions("could not find digest"))
+        return "That server's certificate rules out channel binding. Use one that is signed with "
+               "RSA or ECDSA, or put sslmode=verify-full, sslrootcert and channel_binding=disable "
+               "into its postgres.conninfo.";
+    if (mentions("channel binding"))
+        return "That server did not prove that it knows the password of repld's role. Check that "
+               "the address is right, and that its rule in pg_hba.conf is \"hostssl\" with "
+               "scram-sha-256. For another method, set channel_binding=disable in its "
+               "postgres.conninfo.";
+    if (!mentions("certificate")) return std::nullopt;
     return "Check sslcert, sslkey and sslrootcert in postgres.conninfo on both nodes, and restart "
            "repld after a change.";
 }
@@ -192,7 +209,8 @@ std::string login_hint(const member& from, const member& to, const api::probe_re
         const std::string host =
             schema::refused_host(failed.failure, at ? at->host : std::string());
         const auto lines = schema::hba_lines(parsed->get("user").value_or("repld"),
-                                             parsed->get("dbname").value_or("repld"), {host});
+                                             parsed->get("dbname").value_or("repld"), {host},
+                                             postgres::requires_tls(*parsed));
         std::string entries = fmt::to_string(fmt::join(lines, "\" and \""));
         const auto both_blank = [](char a, char b) { return a == ' ' && b == ' '; };
         entries.erase(std::unique(entries.begin(), entries.end(), both_blank), entries.end());
@@ -222,9 +240,10 @@ api::probe_result link_state(const peer_service& peers, node_id id) {
 }
 
 task<address_check> check_own_address(const host_service& host, std::string passfile,
-                                      bool server_runs) {
+                                      bool server_runs, bool binding) {
     auto advertised = postgres::conninfo::parse(host.config.postgres->conninfo);
     if (!advertised) co_return address_check{std::nullopt, advertised.error()};
+    advertised = postgres::with_implied_tls(postgres::with_binding(*advertised, binding));
     if (!passfile.empty()) {
         advertised->remove("password");
         advertised->set("passfile", passfile);

@@ -71,8 +71,8 @@ struct address_check {
 
 // Verifies that postgres.conninfo leads to the server of this host, and not to a proxy, another
 // node or a virtual address. If no server runs here, nothing may answer. `passfile`: repld's own;
-// may be empty.
+// may be empty. `binding`: whether to require channel binding, if the string leaves that open.
 [[nodiscard]] task<address_check> check_own_address(const host_service& host, std::string passfile,
-                                                    bool server_runs);
+                                                    bool server_runs, bool binding);
 
 }  // namespace repld

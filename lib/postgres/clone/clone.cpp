@@ -12,6 +12,8 @@
 #include "postgres/format/controldata.hpp"
 #include "postgres/format/data_mode.hpp"
 #include "postgres/format/programs.hpp"
+#include "postgres/format/setup_lines.hpp"
+#include "postgres/format/tls_files.hpp"
 #include "postgres/gate/gate_setting.hpp"
 #include "postgres/server/control/kill.hpp"
 #include "postgres/server/control/rule.hpp"
@@ -162,6 +164,21 @@ result<config_plan> plan_config(const fs::path& data_directory, const clone_sour
     return plan;
 }
 
+// A generated certificate is lost with the data directory, while a configuration outside it stays.
+result<void> settle_certificate(const fs::path& place, const fs::path& data_directory) {
+    const server_configuration conf = read_server_configuration(data_directory, place);
+    if (!conf.has_tls() || conf.value("ssl_cert_file", default_certificate) != default_certificate)
+        return {};
+    std::error_code failed;
+    if (!fs::exists(place / default_certificate, failed) && conf.from_setup.contains("ssl"))
+        return generate_certificate(place);
+    // set_mode() may have let the group read it, which PostgreSQL refuses.
+    if (is_generated_certificate(place / default_certificate))
+        fs::permissions(place / default_key, fs::perms::owner_read | fs::perms::owner_write,
+                        failed);
+    return {};
+}
+
 result<void> saved_and_finished(const fs::path& data_directory, const clone_options& options,
                                 const finished_copy& copy) {
     if (auto free = check_no_server(data_directory); !free) return free;
@@ -185,6 +202,7 @@ result<void> saved_and_finished(const fs::path& data_directory, const clone_opti
     if (auto set = set_mode(place, mode_of_copy(place, data_directory)); !set) return set;
     auto done = make_standby(place, data_directory, options, copy, saved);
     fs::remove_all(staging, failed);
+    if (done) done = settle_certificate(place, data_directory);
     if (!done) return done;
     const auto swap = plan_clone_swap(data_directory, copy.tablespaces);
     if (!swap) return swap.error();

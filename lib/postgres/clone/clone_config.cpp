@@ -22,6 +22,7 @@
 #include "platform/unique_fd.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/settings_file.hpp"
+#include "postgres/format/tls_files.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/upgrade/upgrade_seed.hpp"
 
@@ -424,6 +425,14 @@ result<void> merge_local_files(const fs::path& from, const fs::path& data_direct
     std::erase_if(*saved, [](const fs::path& path) {
         return path == auto_conf || path.string().starts_with("repld.");
     });
+    // Clients may verify a certificate that somebody has chosen.
+    std::error_code failed;
+    if (is_generated_certificate(from / default_certificate) &&
+        fs::exists(data_directory / default_certificate, failed) &&
+        !is_generated_certificate(data_directory / default_certificate)) {
+        std::erase(*saved, fs::path(default_certificate));
+        std::erase(*saved, fs::path(default_key));
+    }
     auto source = scan_conf(data_directory / "postgresql.conf").values;
     if (auto made = prepare_saved_paths(from, data_directory); !made) return made.error();
     if (auto copied = copy_list(*saved, from, data_directory); !copied) return copied;

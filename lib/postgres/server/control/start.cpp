@@ -23,6 +23,7 @@
 #include "postgres/format/member_mark.hpp"
 #include "postgres/format/programs.hpp"
 #include "postgres/format/settings_file.hpp"
+#include "postgres/format/setup_lines.hpp"
 #include "postgres/format/wal_file.hpp"
 #include "postgres/rewind/rewind_marker.hpp"
 #include "postgres/server/control/archiver.hpp"
@@ -379,6 +380,9 @@ task<result<void>> server_starter::launch(run& current, std::function<result<voi
                         fmt::format(R"(Process {} is using data directory "{}".)",
                                     alive->front().pid, server_.settings.data_directory.string())};
     }
+    const auto awaited = co_await server_.looking.run(
+        async::job(why_address_is_awaited, server_.settings.data_directory), limit);
+    if (awaited && *awaited) co_return **awaited;
     mark_.begin_epoch();
     auto prepared = co_await server_.disk.run(std::move(edit_files), limit);
     if (!prepared) co_return prepared;
