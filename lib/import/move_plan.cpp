@@ -9,6 +9,7 @@
 #include "config/endpoint.hpp"
 #include "core/quoting.hpp"
 #include "core/strings.hpp"
+#include "postgres/client/channel_binding.hpp"
 #include "schema/hba_lines.hpp"
 
 namespace repld::import {
@@ -65,6 +66,14 @@ std::optional<bool> uses_tls(std::optional<bool> ssl, std::string_view sslmode) 
     return ssl;
 }
 
+postgres::conninfo with_default_security(postgres::conninfo own, std::optional<bool> ssl) {
+    if (uses_tls(ssl, own.get("sslmode").value_or("")) == false) return own;
+    // "require" encrypts, but leaves open who answers.
+    const bool is_open =
+        !postgres::chooses_security(own.get("sslmode") == "require" ? own.without("sslmode") : own);
+    return is_open ? own.with("channel_binding", "require") : own;
+}
+
 std::string bracketed(const std::string& host) {
     return host.find(':') == std::string::npos ? host : "[" + host + "]";
 }
@@ -109,6 +118,9 @@ move_step open_hba(const move_plan& plan) {
         tls_only = tls_only || file.uses_tls == true;
         if (file.uses_tls == false) without_tls.push_back(file.node);
     }
+    // These lines go first, so without better knowledge they must not get around TLS.
+    const bool is_guess = !tls_only && without_tls.empty();
+    tls_only = tls_only || is_guess;
     move_step step{"Allow repld's role in pg_hba.conf", "every data host", {}, {}};
     for (const auto& line : schema::hba_lines("repld", "repld", hosts, tls_only))
         step.commands.push_back("# " + line);
@@ -120,8 +132,12 @@ move_step open_hba(const move_plan& plan) {
     if (tls_only && !without_tls.empty())
         step.text += fmt::format(R"( Write "host" for "hostssl" where TLS is not used: {}.)",
                                  fmt::join(without_tls, ", "));
-    else if (!tls_only && without_tls.size() < hosts.size())
-        step.text += R"( Write "hostssl" for "host" if your other rules require TLS.)";
+    else if (is_guess)
+        step.text += R"( Write "host" for "hostssl" if "SHOW ssl" says off.)";
+    else if (!tls_only)
+        step.text +=
+            R"( Replication will not be encrypted; after the move, "replctl doctor" says how to )"
+            "add TLS.";
     return step;
 }
 

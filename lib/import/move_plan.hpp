@@ -13,6 +13,7 @@
 #include "import/repmgr_conf.hpp"
 #include "import/repmgr_nodes.hpp"
 #include "import/repmgr_options.hpp"
+#include "postgres/client/conninfo.hpp"
 
 namespace repld::import {
 
@@ -76,6 +77,9 @@ struct move_plan {
 
 // `ssl`: the server's parameter, if known. `sslmode`: that of repld's connections; may be empty.
 [[nodiscard]] std::optional<bool> uses_tls(std::optional<bool> ssl, std::string_view sslmode);
+// Requires channel binding, unless the server has no TLS or the operator has chosen otherwise.
+[[nodiscard]] postgres::conninfo with_default_security(postgres::conninfo own,
+                                                       std::optional<bool> ssl);
 
 // An IPv6 address as the host of "host:port".
 [[nodiscard]] std::string bracketed(const std::string& host);

@@ -98,7 +98,7 @@ std::string first_socket(const patroni_conf& conf) {
     return std::string(trimmed(split_at(all, ',').front(), " \""));
 }
 
-YAML::Node postgres_section_of(const patroni_member& m) {
+YAML::Node postgres_section_of(const patroni_member& m, std::optional<bool> uses_tls) {
     YAML::Node section;
     section["data_directory"] = m.conf.text("postgresql.data_dir");
     if (const std::string bin = m.conf.text("postgresql.bin_dir"); !bin.empty())
@@ -109,9 +109,9 @@ YAML::Node postgres_section_of(const patroni_member& m) {
     remote.set("user", "repld");
     remote.set("dbname", "repld");
     const patroni_conf login = m.conf.section("postgresql.authentication.replication");
-    for (const char* key : {"sslmode", "sslrootcert"})
+    for (const char* key : {"sslmode", "sslrootcert", "channel_binding"})
         if (!login.text(key).empty()) remote.set(key, login.text(key));
-    section["conninfo"] = remote.to_string();
+    section["conninfo"] = with_default_security(remote, uses_tls).to_string();
     if (!custom_superuser(m.conf).empty() || has_relative_socket(m.conf))
         section["local_conninfo"] = local_conninfo_of(m.conf);
     return section;
@@ -156,7 +156,7 @@ result<host_file> patroni_host_file(const patroni_cluster& cluster, const patron
     root["node"]["id"] = id;
     root["node"]["name"] = file.node;
     root["node"]["priority"] = priority_of(cluster, tags_of(m.conf));
-    root["postgres"] = postgres_section_of(m);
+    root["postgres"] = postgres_section_of(m, file.uses_tls);
     // One member's delay must not spread to another.
     const patroni_conf known =
         m.has_own_file ? m.conf : patroni_conf().with_dynamic(cluster.dynamic);

@@ -99,7 +99,8 @@ const char* why_dropped(const patroni_cluster& cluster, const patroni_member& m,
         name != "archive_cleanup_command" && name != "recovery_min_apply_delay")
         return no_counterpart;
     if (is_below(path, "postgresql.authentication.replication") && name != "username" &&
-        name != "password" && name != "sslmode" && name != "sslrootcert")
+        name != "password" && name != "sslmode" && name != "sslrootcert" &&
+        name != "channel_binding")
         return "add it to postgres.conninfo if repld's role needs it";
     return nullptr;
 }

@@ -64,7 +64,8 @@ result<address> address_of(const repmgr_conf& conf, const repmgr_node& node,
         parsed->remove(key);
     parsed->set("user", "repld");
     parsed->set("dbname", "repld");
-    return address{host, std::move(*parsed)};
+    const auto ssl = node.facts ? std::optional(node.facts->ssl) : std::nullopt;
+    return address{host, with_default_security(std::move(*parsed), ssl)};
 }
 
 // Empty: the default, which repmgr also uses for a level that it does not know.
