@@ -9,6 +9,7 @@
 #include "commands/commands.hpp"
 #include "output/json_view.hpp"
 #include "output/text.hpp"
+#include "postgres/format/tls_files.hpp"
 #include "setup/apply.hpp"
 #include "setup/discovery.hpp"
 #include "shared_options.hpp"
@@ -47,6 +48,10 @@ json change_to_json(const setup::change& step) {
         case kind::create_file: return entry("create", step.path, step.lines);
         case kind::prepend: return entry("prepend to", step.path, step.lines);
         case kind::append: return entry("append to", step.path, step.lines);
+        case kind::override_setting: return entry("add to", step.path, step.lines);
+        case kind::create_certificate:
+            return entry("create", step.path / postgres::default_certificate,
+                         json::array({"a self-signed certificate, with its key in server.key"}));
         case kind::reload_postgres: return entry("reload", "PostgreSQL", json::array());
         case kind::run: break;
     }
@@ -181,6 +186,11 @@ void add_setup(CLI::App& root, command& chosen) {
     app->add_option("--instance", given->instance,
                     "for an additional cluster: /etc/repld/NAME.yaml and repld@NAME.service")
         ->type_name("NAME");
+    app->add_flag("--tls", given->tls, "turn on TLS in PostgreSQL even if this host is a member")
+        ->excludes(witness);
+    app->add_flag("--activate-rules", given->activate_rules,
+                  "accept the dormant rules of pg_hba.conf that setup has refused to activate")
+        ->excludes(witness);
     app->add_flag("--restart", given->restart, "restart PostgreSQL if its new settings need that");
     app->add_flag("--dry-run", given->dry_run, "only list the changes");
     on_parsed(app, chosen, given, run_setup);

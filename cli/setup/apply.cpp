@@ -10,6 +10,7 @@
 
 #include "platform/os_error.hpp"
 #include "platform/unique_fd.hpp"
+#include "postgres/format/tls_files.hpp"
 #include "setup/servers.hpp"
 #include "setup/system.hpp"
 
@@ -153,7 +154,12 @@ result<void> apply_change(const change& step, const host_facts& host) {
         case change::kind::create_directory: return make_directory(step);
         case change::kind::create_file:
         case change::kind::prepend:
+        case change::kind::override_setting:
         case change::kind::append: return edit_file(step);
+        case change::kind::create_certificate: {
+            const acting_as postgres_user("postgres");
+            return postgres::generate_certificate(step.path);
+        }
         case change::kind::reload_postgres: return reload_postgres(host);
         case change::kind::run: break;
     }

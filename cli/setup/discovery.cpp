@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <array>
 
+#include "async/asio.hpp"
 #include "client.hpp"
 #include "config/loader.hpp"
 #include "core/strings.hpp"
@@ -60,6 +61,17 @@ result<std::string> select_address(const options& given, const chooser& choose) 
     const auto index = choose("addresses", "--address", addresses);
     if (!index) return index.error();
     return addresses[*index].value;
+}
+
+// Empty if the name is unknown.
+std::vector<std::string> resolve_address(const std::string& address) {
+    if (postgres::is_ip_address(address)) return {address};
+    asio::io_context loop(1);
+    boost::system::error_code failed;
+    std::vector<std::string> found;
+    for (const auto& entry : asio::ip::tcp::resolver(loop).resolve(address, "0", failed))
+        found.push_back(entry.endpoint().address().to_string());
+    return found;
 }
 
 result<std::string> select_name(const options& given) {
@@ -257,6 +269,8 @@ result<host_facts> discover(const options& given, const chooser& choose) {
     if (!host.config)
         if (auto selected = select_identity(given, host, others, choose); !selected)
             return selected.error();
+    host.resolved = resolve_address(host.address);
+    host.interfaces = postgres::local_interfaces();
     return host;
 }
 

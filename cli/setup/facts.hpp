@@ -8,6 +8,8 @@
 #include <vector>
 
 #include "config/host_config.hpp"
+#include "postgres/format/hba_file.hpp"
+#include "postgres/format/networks.hpp"
 
 namespace repld::cli::setup {
 
@@ -21,6 +23,8 @@ struct options {
     node_id id = 0;
     std::uint16_t port = 0;
     std::vector<std::string> allow;  // networks for pg_hba.conf, besides the host's own
+    bool tls = false;                // also for a member, or against an existing repld.yaml
+    bool activate_rules = false;     // dormant ones in pg_hba.conf
     bool restart = false;
     bool dry_run = false;
 
@@ -57,6 +61,13 @@ struct live_settings {
     std::int64_t slots_to_hold = 0;  // its slots, if each logical one were held
 };
 
+// The files that the ssl_* settings name, whether or not ssl is on.
+struct tls_facts {
+    bool has_usable_pair = false;
+    bool prevents_binding = false;
+    std::vector<std::string> unreadable;  // settings that would make TLS fail to start
+};
+
 struct server_facts {
     server which;
     bool configured = false;  // it has a postgresql.conf, or pg_createcluster will write one
@@ -64,8 +75,11 @@ struct server_facts {
     std::filesystem::path bin_directory;
     bool has_conf_d = false;                      // postgresql.conf includes conf.d
     std::map<std::string, std::string> settings;  // from all configuration files
+    std::map<std::string, std::vector<std::filesystem::path>> set_in;  // the files of each setting
     std::filesystem::path hba_file;
-    std::string hba;
+    std::vector<postgres::host_rule> rules;
+    tls_facts tls;
+    bool has_data = false;  // or pg_createcluster will create it
     bool member = false;  // of a repld cluster, according to its data directory or the daemon
     bool running = false;
     bool unit_active = false;
@@ -89,6 +103,8 @@ struct host_facts {
     std::optional<config::host_config> config;  // the existing repld.yaml
     std::string name;
     std::string address;
+    std::vector<std::string> resolved;  // the IP addresses that `address` stands for
+    postgres::interface_list interfaces;
     std::uint16_t peer_port = 0;
     bool user_exists = false;
     bool config_directory_exists = false;

@@ -11,10 +11,9 @@
 #include "config/loader.hpp"
 #include "config/version_forms.hpp"
 #include "core/strings.hpp"
-#include "core/utf8.hpp"
 #include "platform/parse_number.hpp"
-#include "postgres/format/debian_cluster.hpp"
-#include "schema/hba_lines.hpp"
+#include "postgres/format/setup_lines.hpp"
+#include "setup/access.hpp"
 
 namespace repld::cli::setup {
 namespace {
@@ -26,14 +25,6 @@ using word_list = std::vector<std::string>;
 // sudo rules cover the units of later major versions, so that `cluster upgrade` needs no edit.
 constexpr int last_sudo_version = 22;
 
-// The words of each line, without comments.
-std::vector<word_list> split_rules(const std::string& text) {
-    std::vector<word_list> rules;
-    for (const std::string& line : split_lines(text))
-        rules.push_back(split_words(line.substr(0, line.find('#'))));
-    return rules;
-}
-
 bool contains_word(const word_list& words, const std::string& word) {
     return std::ranges::find(words, word) != words.end();
 }
@@ -42,34 +33,15 @@ void add_command(plan& result, word_list arguments) {
     result.changes.push_back({.action = change::kind::run, .lines = std::move(arguments)});
 }
 
-// False: there are no lines to add.
-bool add_marked(plan& result, change edit) {
-    if (edit.lines.empty()) return false;
-    for (std::string& line : edit.lines) line += postgres::setup_line_marker;
-    result.changes.push_back(std::move(edit));
-    return true;
-}
-
-bool is_ip_literal(const std::string& text) {
-    in6_addr ignored{};
-    return inet_pton(AF_INET, text.c_str(), &ignored) == 1 ||
-           inet_pton(AF_INET6, text.c_str(), &ignored) == 1;
-}
-
 // Host names are given the benefit of the doubt; `doctor` tries the connection.
 bool listens_on(const std::string& listen_addresses, const std::string& address) {
     const bool v6 = address.find(':') != std::string::npos;
     return std::ranges::any_of(
         split_words(listen_addresses, ",\" \t\r\n"), [&](const std::string& entry) {
             if (entry == "localhost" || entry == "::1" || entry.starts_with("127.")) return false;
-            return entry == address || entry == (v6 ? "::" : "0.0.0.0") || !is_ip_literal(entry) ||
-                   !is_ip_literal(address);
+            return entry == address || entry == (v6 ? "::" : "0.0.0.0") ||
+                   !postgres::is_ip_address(entry) || !postgres::is_ip_address(address);
         });
-}
-
-bool is_true(std::string value) {
-    value = to_lower(value);
-    return value == "on" || value == "1" || value.starts_with('t') || value.starts_with('y');
 }
 
 // Holding a logical slot after a failover takes a second one (R48). Only a server with logical WAL
@@ -90,19 +62,20 @@ bool plan_slot_room(change& edit, const server_facts& pg, bool starts_anyway) {
 }
 
 // Adds only settings that no file has. Returns whether the running server lags behind the files.
-bool plan_settings(plan& result, const server_facts& pg, const std::string& address) {
-    change edit{.action = change::kind::append,
-                .path = pg.which.config_directory /
-                        (pg.has_conf_d ? "conf.d/repld.conf" : "postgresql.conf"),
-                .owner = "postgres"};
+bool plan_settings(plan& result, const host_facts& host) {
+    const server_facts& pg = *host.postgres;
+    const std::string& address = host.address;
+    change edit{.action = change::kind::append, .path = settings_file_of(pg), .owner = "postgres"};
     auto settings = pg.settings;
-    if (settings.emplace("listen_addresses", "*").second)
-        edit.lines.emplace_back("listen_addresses = '*'");
+    if (!settings.contains("listen_addresses")) {
+        settings["listen_addresses"] = choose_listen_addresses(result, host);
+        edit.lines.push_back(fmt::format("listen_addresses = '{}'", settings["listen_addresses"]));
+    }
     if (settings.emplace("wal_log_hints", "on").second)
         edit.lines.emplace_back("wal_log_hints = on");
 
     const bool listens = listens_on(settings["listen_addresses"], address);
-    const bool hints = is_true(settings["wal_log_hints"]);
+    const bool hints = postgres::is_on(settings["wal_log_hints"]);
     if (!listens)
         result.problems.push_back(fmt::format(
             "listen_addresses is '{}', so other hosts cannot connect; add {} to it and run setup "
@@ -118,51 +91,6 @@ bool plan_settings(plan& result, const server_facts& pg, const std::string& addr
     const bool lacks_slots = plan_slot_room(edit, pg, lags || !pg.running);
     add_marked(result, std::move(edit));
     return lags || lacks_slots;
-}
-
-// Our lines go first, and must not open a way around rules that enforce TLS.
-bool requires_tls(const server_facts& pg, const std::vector<word_list>& rules) {
-    bool encrypted = false;
-    bool plain = false;
-    for (const word_list& rule : rules) {
-        if (rule.size() < 5 || !rule[0].starts_with("host")) continue;
-        const bool rejects = contains_word(rule, "reject");
-        if (rejects && rule[0] == "hostnossl") return true;
-        const std::string& from = rule[3];
-        if (rejects || from.starts_with("127.") || from.starts_with("::1") || from == "localhost")
-            continue;
-        (rule[0] == "hostssl" ? encrypted : plain) = true;
-    }
-    return encrypted && !plain && pg.settings.contains("ssl") && is_true(pg.settings.at("ssl"));
-}
-
-// An operator's own rules for the role count as complete: setup does not widen them unasked.
-bool plan_hba(plan& result, const server_facts& pg, const word_list& allowed) {
-    const auto rules = split_rules(pg.hba);
-    const std::string role = schema::hba_word(pg.role);
-    const auto has_rule = [&](const std::string& database, const std::string& network) {
-        return std::ranges::any_of(rules, [&](const word_list& rule) {
-            return rule.size() >= 5 && rule[0].starts_with("host") &&
-                   !contains_word(rule, "reject") &&
-                   contains_word(split_words(rule[1], ","), database) &&
-                   contains_word(split_words(rule[2], ","), role) &&
-                   (network.empty() || rule[3] == network);
-        });
-    };
-    const bool tls_only = requires_tls(pg, rules);
-    change edit{.action = change::kind::prepend, .path = pg.hba_file, .owner = "postgres"};
-    word_list networks = allowed;
-    networks.insert(networks.begin(), "");
-    for (const std::string& network : networks) {
-        for (const auto& database : {schema::hba_word(pg.database), std::string("replication")}) {
-            const std::string line =
-                fmt::format("{} {} {} {} scram-sha-256", tls_only ? "hostssl" : "host", database,
-                            role, network.empty() ? "samenet" : network);
-            if (!has_rule(database, network) && !contains_word(edit.lines, line))
-                edit.lines.push_back(line);
-        }
-    }
-    return add_marked(result, std::move(edit));
 }
 
 void plan_sudoers(plan& result, const server_facts& pg, const options& given) {
@@ -266,11 +194,11 @@ void plan_postgres(plan& result, const options& given, const host_facts& host) {
                              pg.which.cluster});
     bool stale = false;
     if (pg.configured) {
-        stale = plan_settings(result, pg, host.address);
-        const bool hba_edited = plan_hba(result, pg, given.allow);
+        stale = plan_settings(result, host);
+        const bool reloads = plan_access(result, given, host);
         // repld.yaml is written last: without it, an earlier run may have stopped before its
         // reload.
-        if (pg.live && (hba_edited || !host.config))
+        if (pg.live && (reloads || !host.config))
             result.changes.push_back({.action = change::kind::reload_postgres});
     }
     plan_control(result, given, host);
@@ -314,16 +242,15 @@ std::vector<std::string> config_lines(const options& given, const host_facts& ho
         lines.push_back("  data_directory: " + yaml_string(pg->which.data_directory));
         if (!pg->bin_directory.empty())
             lines.push_back("  bin_directory: " + yaml_string(pg->bin_directory));
-        lines.push_back(fmt::format("  conninfo: host={} port={} user=repld dbname=repld",
-                                    host.address, port_of(*pg)));
+        lines.push_back(fmt::format("  conninfo: host={} port={} user=repld dbname=repld{}",
+                                    host.address, port_of(*pg), security_keywords(*pg)));
         if (pg->has_sudo) {
             lines.emplace_back("  service:");
             lines.push_back("    start: sudo systemctl start " + pg->which.unit);
             lines.push_back("    stop: sudo systemctl stop " + pg->which.unit);
         }
     }
-    const bool v6 = host.address.find(':') != std::string::npos;
-    const config::endpoint listen{v6 ? "::" : "0.0.0.0", host.peer_port};
+    const config::endpoint listen{choose_peer_listen(host), host.peer_port};
     const config::endpoint advertise{host.address, host.peer_port};
     lines.emplace_back("peer:");
     lines.push_back("  listen: " + yaml_string(to_string(listen)));
@@ -438,6 +365,8 @@ result<plan> make_plan(const options& given, const host_facts& host) {
     if (host.config)
         if (auto consistent = check_against_config(given, *host.config); !consistent)
             return consistent.error();
+    if (host.postgres)
+        if (auto safe = check_access_changes(given, host); !safe) return safe.error();
     plan made;
     if (!host.user_exists)
         made.changes.push_back({.lines = {"useradd", "--system", "--user-group", "--home-dir",
@@ -459,16 +388,6 @@ result<plan> make_plan(const options& given, const host_facts& host) {
     }
     plan_units(made, host);
     return made;
-}
-
-std::string edited_content(std::string content, const change& edit) {
-    const char* const line_end = content.find("\r\n") != std::string::npos ? "\r\n" : "\n";
-    std::string added;
-    for (const std::string& line : edit.lines) added += line + line_end;
-    if (edit.action == change::kind::prepend)
-        return content.insert(content.size() - without_bom(content).size(), added);
-    if (!content.empty() && !content.ends_with('\n')) content += line_end;
-    return content + added;
 }
 
 }  // namespace repld::cli::setup

@@ -14,6 +14,8 @@
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/debian_cluster.hpp"
 #include "postgres/format/member_mark.hpp"
+#include "postgres/format/settings_file.hpp"
+#include "postgres/format/tls_files.hpp"
 #include "setup/system.hpp"
 
 namespace repld::cli::setup {
@@ -147,6 +149,23 @@ bool postmaster_runs(const fs::path& data_directory) {
     return program == "postgres" || program == "postmaster";
 }
 
+tls_facts inspect_tls(const server_facts& pg) {
+    const auto file = [&pg](const std::string& name, const char* usual) {
+        const auto set = pg.settings.find(name);
+        return pg.which.data_directory / (set != pg.settings.end() ? set->second : usual);
+    };
+    const fs::path certificate = file("ssl_cert_file", postgres::default_certificate);
+    tls_facts found{
+        postgres::is_usable_pair(certificate, file("ssl_key_file", postgres::default_key)),
+        postgres::prevents_binding(certificate),
+        {}};
+    for (const char* name : {"ssl_ca_file", "ssl_crl_file", "ssl_dh_params_file"})
+        if (pg.settings.contains(name) && !pg.settings.at(name).empty() &&
+            !std::ifstream(file(name, "")).is_open())
+            found.unreadable.push_back(fmt::format("{} = '{}'", name, pg.settings.at(name)));
+    return found;
+}
+
 result<void> read_configuration(server_facts& pg) {
     const acting_as postgres_user("postgres");
     const fs::path& data = pg.which.data_directory;
@@ -160,6 +179,11 @@ result<void> read_configuration(server_facts& pg) {
         pg.bin_directory = programs;
     pg.hba_file = pg.which.config_directory / "pg_hba.conf";
     pg.configured = pg.has_conf_d = pg.which.must_create;
+    pg.has_data = pg.which.must_create || is_present(data / "PG_VERSION");
+    // pg_createcluster turns TLS on with this pair, if it can.
+    if (pg.which.must_create && postgres::is_usable_pair("/etc/ssl/certs/ssl-cert-snakeoil.pem",
+                                                         "/etc/ssl/private/ssl-cert-snakeoil.key"))
+        pg.settings["ssl"] = "on";
     if (!is_present(main_file)) return {};
     auto contents = postgres::scan_conf(main_file);
     if (contents.failure) return *contents.failure;
@@ -170,9 +194,14 @@ result<void> read_configuration(server_facts& pg) {
     pg.settings.merge(contents.values);
     if (const auto named = pg.settings.find("hba_file"); named != pg.settings.end())
         pg.hba_file = data / named->second;
-    auto hba = platform::read_file(pg.hba_file, read_limit);
-    if (!hba) return hba.error();
-    pg.hba = std::move(*hba);
+    contents.paths.push_back(data / "postgresql.auto.conf");
+    for (const fs::path& file : contents.paths)
+        for (const auto& [name, value] : postgres::parse_settings(content_of(file)))
+            if (std::ranges::count(pg.set_in[name], file) == 0) pg.set_in[name].push_back(file);
+    pg.tls = inspect_tls(pg);
+    auto rules = postgres::read_host_rules(pg.hba_file);
+    if (!rules) return rules.error();
+    pg.rules = std::move(*rules);
     return {};
 }
 
