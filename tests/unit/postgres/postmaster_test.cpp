@@ -10,6 +10,7 @@
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
 #include "postgres/server/control/kill.hpp"
+#include "postgres/server/control/stale_locks.hpp"
 #include "process/child.hpp"
 #include "process/proc_table.hpp"
 

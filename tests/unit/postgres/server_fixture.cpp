@@ -12,6 +12,7 @@
 
 #include "platform/boottime.hpp"
 #include "postgres/server/control/kill.hpp"
+#include "postgres/server/control/stale_locks.hpp"
 #include "process/runner.hpp"
 
 namespace repld::testing {

@@ -8,6 +8,7 @@
 #include "held_process.hpp"
 
 #include "postgres/server/control/kill.hpp"
+#include "postgres/server/control/stale_locks.hpp"
 #include "postgres/server/control/stop.hpp"
 #include "postgres/server/server_files.hpp"
 

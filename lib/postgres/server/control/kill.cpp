@@ -6,7 +6,6 @@
 #include <string>
 
 #include "async/disk_worker.hpp"
-#include "platform/files.hpp"
 #include "postgres/server/server_state.hpp"
 #include "postgres/server/server_title.hpp"
 #include "process/proc_table.hpp"
@@ -31,15 +30,6 @@ bool is_orphaned_logger(const server_process& p) {
     const auto words = process::command_line(p.pid);
     return !words.empty() && words.front().starts_with("postgres: ") &&
            short_title(words.front()) == "logger";
-}
-
-// Also true for a thread. After a reboot, and especially in a restarted container, one of repld's
-// threads may have the ID of the last postmaster, and PostgreSQL would mistake it for that server.
-bool is_repld(pid_t pid) {
-    const auto words = process::command_line(pid);
-    if (words.empty()) return false;
-    const auto program = std::filesystem::path(words.front()).filename();
-    return program == "repld" || program == "repld-guard";
 }
 
 // The kernel frees their memory first, which may take tens of milliseconds.
@@ -176,43 +166,6 @@ task<result<void>> kill_all(async::disk_worker& looking, std::filesystem::path d
         co_await wait_for_killed(std::move(targets), ended);
         if (none) co_await pause_for(between_looks);
     }
-}
-
-result<bool> drop_stale_pid_file(const std::filesystem::path& data_directory) {
-    const auto path = data_directory / "postmaster.pid";
-    auto text = platform::read_file(path, 64 * 1024);
-    if (!text) return text.error().code == errc::refused ? result<bool>(false) : text.error();
-    if (text->empty()) {
-        const auto living = living_server_processes(data_directory);
-        if (!living || !living->empty()) return false;
-        if (auto gone = platform::remove_file_durably(path); !gone) return gone.error();
-        return false;
-    }
-    const auto file = parse_postmaster_file(*text);
-    if (!file) return false;
-    // Another program that has got the number, as after a reboot, holds a start up as well, but
-    // proves nothing: the server may live in another container.
-    const auto process = process::look_up(file->pid);
-    if (!process) return false;
-    // A process that exits loses its arguments first, then its working directory, and only then
-    // becomes a zombie.
-    if (process->state != process::process_state::zombie && !is_repld(file->pid))
-        return process::command_line(file->pid).empty();
-    const auto living = living_server_processes(data_directory);
-    if (!living || !living->empty()) return living.has_value();
-    // The socket's own lock file begins with the same process and the same data directory. Another
-    // server may have got the process number, and this socket with it.
-    if (!file->socket_directory.empty() && file->port != 0) {
-        auto lock = file->socket_directory / (fmt::format(".s.PGSQL.{}.lock", file->port));
-        if (lock.is_relative()) lock = data_directory / lock;
-        const auto owner = platform::read_file(lock, 64 * 1024);
-        const std::string begin = fmt::format("{}\n{}\n", file->pid, file->data_directory.string());
-        if (owner && owner->starts_with(begin)) {
-            if (auto gone = platform::remove_file_durably(lock); !gone) return gone.error();
-        }
-    }
-    if (auto gone = platform::remove_file_durably(path); !gone) return gone.error();
-    return false;
 }
 
 }  // namespace repld::postgres

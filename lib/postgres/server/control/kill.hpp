@@ -65,10 +65,4 @@ enum class second_look { own, of_caller };
                                           ended_when ended = ended_when::gone);
 [[nodiscard]] bool has_ended(const server_process& p, ended_when ended);
 
-// Removes postmaster.pid, and the lock file of its first socket, if the postmaster is dead but was
-// not reaped (containers whose init does not reap), if repld has its ID now, or if a crash left the
-// file empty. PostgreSQL would not start. Does nothing while a process of the server lives. True:
-// the postmaster is dying, and may be a zombie soon. Blocks on the disk. Errors: io.
-[[nodiscard]] result<bool> drop_stale_pid_file(const std::filesystem::path& data_directory);
-
 }  // namespace repld::postgres

@@ -29,6 +29,7 @@
 #include "postgres/server/control/archiver.hpp"
 #include "postgres/server/control/kill.hpp"
 #include "postgres/server/control/limits.hpp"
+#include "postgres/server/control/stale_locks.hpp"
 #include "postgres/server/control/unborn_timeline.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/server_log.hpp"
