@@ -42,6 +42,16 @@ constexpr duration spare_after = 200ms;
 constexpr duration login_given_up = std::chrono::hours(1);
 constexpr duration first_statement_limit = std::chrono::minutes(1);
 
+// The address may belong to another server on this host: postgres.local_conninfo may be wrong, and
+// a postmaster that fails to bind its port has already written it to postmaster.pid.
+result<void> check_own_backend(const connection& session, pid_t postmaster, bool configured) {
+    const auto backend = process::look_up(session.backend_pid());
+    // A configured address may lead through a pooler, which invents process IDs.
+    if (backend ? backend->parent == postmaster : configured) return {};
+    return error{errc::refused, "could not connect to PostgreSQL in the data directory",
+                 "Another PostgreSQL server on this host answers at its address."};
+}
+
 }  // namespace
 
 void kept_link::drop() {
@@ -105,10 +115,11 @@ task<result<conninfo>> kept_link::target(boot_time deadline) {
                             fmt::format(R"(PostgreSQL is not running in data directory "{}")",
                                         server_.settings.data_directory.string())};
         }
-        if ((*alive)->file.port == 0) {
+        const postmaster_file& file = (*alive)->file;
+        if (file.port == 0 || (file.socket_directory.empty() && file.listen_address.empty())) {
             co_return error{errc::unreachable, "PostgreSQL has not opened its socket yet"};
         }
-        made = local_conninfo((*alive)->file);
+        made = local_conninfo(file);
     }
     made->set_default("dbname", "postgres");
     made->set("application_name", "repld");
@@ -165,6 +176,12 @@ task<result<void>> kept_link::open(boot_time deadline) {
     auto opened = login_->take();
     const bool uses_walsender = login_->uses_walsender();
     login_.reset();
+    // While the data directory does not respond, the postmaster is unknown.
+    if (opened && alive) {
+        const bool configured = !server_.settings.local_conninfo.value_or("").empty();
+        if (auto own = check_own_backend(**opened, life_.pid, configured); !own)
+            opened = own.error();
+    }
     if (!opened) {
         retry_pause_ = std::clamp<duration>(retry_pause_ * 2, link_pause_min, link_pause_max);
         retry_at_ = platform::boot_now() + retry_pause_;
