@@ -9,6 +9,7 @@
 #include "features/security/proofs.hpp"
 #include "operations/join/join_config.hpp"
 #include "operations/join/join_history.hpp"
+#include "operations/join/join_port.hpp"
 #include "operations/join/replay_pursuit.hpp"
 #include "operations/membership/binding.hpp"
 #include "operations/rejoin/clone.hpp"
@@ -23,6 +24,7 @@
 #include "postgres/rewind/rewind_branch.hpp"
 #include "postgres/server/control/rule.hpp"
 #include "postgres/server/control/wal_salvage.hpp"
+#include "postgres/server/observe/upstream_wal.hpp"
 #include "postgres/server/server_controller.hpp"
 #include "postgres/server/server_files.hpp"
 #include "postgres/server/session/repair_session.hpp"
@@ -303,6 +305,53 @@ task<result<void>> stop_for_join(const join_context& ctx) {
     });
 }
 
+task<result<void>> revise_cloned_port(const join_context& ctx, std::string primary, join_run& run) {
+    postgres::local_server& server = ctx.server->instance();
+    const auto facts = co_await find_port_facts(server, *ctx.host.config.postgres,
+                                                postgres::under_name(primary, postgres::copy_name));
+    // A new clone inherits the line from a copy that it replaces.
+    if (!facts || !(run.keeps_data || facts->never_ran)) co_return result<void>{};
+    const postgres::setting_changes changes = revise_port(*facts);
+    const auto seen = co_await ctx.server->observe();
+    if (changes.empty() || seen.core.state == server_state::primary) co_return result<void>{};
+    run.step("starting", fmt::format("using port {}, as repld.yaml says", facts->wanted));
+    if (seen.postmaster != 0) {
+        const auto stopped = co_await stop_for_join(ctx);
+        if (!stopped) co_return stopped;
+    }
+    co_return co_await server.on_disk(
+        async::job(postgres::write_auto_settings, server.settings().data_directory, changes),
+        disk_limit);
+}
+
+error with_further_hint(error failure, const std::string& hint) {
+    if (!hint.empty()) failure.hint += (failure.hint.empty() ? "" : " ") + hint;
+    return failure;
+}
+
+// Without --from, postgres.clone_command would restore the same backup again.
+std::string replace_from(const std::string& leader) {
+    return fmt::format("--replace --from {}", leader);
+}
+
+// False also if that cannot be determined.
+task<bool> primary_lacks_wal(std::string conninfo, lsn needed, std::uint64_t segment_size) {
+    if (!needed.valid() || segment_size == 0) co_return false;
+    auto primary = co_await postgres::open_source(std::move(conninfo), probe_limit);
+    if (!primary) co_return false;
+    const auto lacks = co_await postgres::lacks_wal(**primary, needed, segment_size, probe_limit);
+    co_return lacks.value_or(false);
+}
+
+error missing_wal(const std::string& leader, lsn needed) {
+    return {
+        errc::failed_undone, fmt::format("this node is not streaming from \"{}\"", leader),
+        fmt::format("It needs the WAL from {}, which the primary no longer has and no archive has "
+                    "supplied.",
+                    to_string(needed)),
+        fmt::format("Use {} to move the data aside and copy the primary.", replace_from(leader))};
+}
+
 error not_streaming(const std::string& leader, const postgres::observation& seen, bool own_data) {
     error why{errc::failed_undone, fmt::format("this node is not streaming from \"{}\"", leader),
               seen.core.reason, "See the PostgreSQL log on this node."};
@@ -321,7 +370,8 @@ error not_streaming(const std::string& leader, const postgres::observation& seen
         why.hint += " If the primary or its repld was restarted meanwhile, join again.";
         if (own_data)
             why.hint +=
-                " If its WAL has diverged from the primary's, use --replace to clone instead.";
+                fmt::format(" If its WAL has diverged from the primary's, use {} to clone instead.",
+                            replace_from(leader));
     }
     return why;
 }
@@ -340,7 +390,7 @@ task<result<bool>> verify_wal_up_to(server_service& server, const api::admission
         errc::failed_undone, left_history,
         "Its WAL differs from the primary's: it has run as a primary, or has replayed another "
         "server's WAL, for example from the archive.",
-        fmt::format("Use --replace --from {} to move the data aside and clone.", admitted.leader)};
+        fmt::format("Use {} to move the data aside and clone.", replace_from(admitted.leader))};
 }
 
 task<bool> gains_on_primary(replay_pursuit& pursuit, std::string conninfo, lsn replay) {
@@ -417,6 +467,12 @@ task<result<void>> start_and_follow(const join_context& ctx, const api::admissio
             // Recovery streams only after all the WAL that it has, or that the archive has.
             bool replays = std::exchange(replayed, seen.replay) < seen.replay;
             if (replays) replays = co_await gains_on_primary(progress, conninfo, seen.replay);
+            // With an archive, one segment may take longer than this interval.
+            if (!replays && seen.lacks_restore_command() && !seen.awaits_apply_delay) {
+                const bool lacks =
+                    co_await primary_lacks_wal(conninfo, seen.wal_end, seen.wal_segment_size);
+                if (lacks) break;
+            }
             if (replays) deadline = platform::boot_now() + stream_limit;
             report_at = platform::boot_now() + stream_report_interval;
             run.call.report("following",
@@ -425,6 +481,10 @@ task<result<void>> start_and_follow(const join_context& ctx, const api::admissio
         }
         co_await async::delay(std::chrono::milliseconds(50));
     }
+    const bool waits =
+        seen.core.start_again.empty() && !seen.replay_paused && !seen.awaits_apply_delay;
+    const bool lacks = co_await primary_lacks_wal(conninfo, seen.wal_end, seen.wal_segment_size);
+    if (waits && lacks) co_return missing_wal(leader, seen.wal_end);
     co_return not_streaming(leader, seen, run.keeps_data);
 }
 
@@ -554,6 +614,8 @@ task<result<void>> prepare_server(const join_context& ctx, const api::admission&
         run.steps.push_back(dry_run_step(admitted, run));
         co_return done;
     }
+    if (run.had_data) done = co_await revise_cloned_port(ctx, conninfo, run);
+    if (!done) co_return done;
     const bool running = co_await runs_or_starts(ctx);
     const auto own = co_await check_own_address(ctx.host, ctx.proofs.secrets().passfile(), running,
                                                 postgres::requires_binding(conninfo));
@@ -563,6 +625,11 @@ task<result<void>> prepare_server(const join_context& ctx, const api::admission&
     run.needs_wal = true;
     run.copies_member = clone && options->command.empty();
     if (clone) done = co_await clone_for_join(ctx, admitted, *options, running, run);
+    if (!done && !options->command.empty())
+        co_return with_further_hint(
+            done.error(),
+            fmt::format("To copy the primary instead of restoring a backup, use --from {}.",
+                        admitted.leader));
     if (!done) co_return done;
     if (clone && run.had_data)
         run.notices.emplace_back(
@@ -573,8 +640,20 @@ task<result<void>> prepare_server(const join_context& ctx, const api::admission&
         done = co_await start_with_primary_files(ctx, *admitted.files, run);
     if (!done) co_return done;
     done = co_await start_and_follow(ctx, admitted, conninfo, run);
-    if (done || !admitted.files) co_return done;
+    if (done) co_return done;
     error failure = done.error();
+    if (ctx.server->last().core.state != server_state::standby) {
+        const std::string port_hint = co_await cloned_port_hint(ctx.server->instance());
+        failure = with_further_hint(std::move(failure), port_hint);
+        // A backup whose own WAL has expired never opens.
+        if (!run.copies_member)
+            failure = with_further_hint(
+                std::move(failure),
+                fmt::format(
+                    "If the data is unusable or its WAL is gone, use {} to copy the primary.",
+                    replace_from(admitted.leader)));
+    }
+    if (!admitted.files) co_return failure;
     const auto hint = co_await ctx.server->instance().read_disk(
         async::job(missing_config_hint, admitted.files->settings.directory,
                    ctx.server->instance().settings().data_directory),
