@@ -64,13 +64,14 @@ struct pooler_facts {
     std::string missing_limits{};             // the TCP timeouts that it does not set
     bool may_have_siblings = false;           // other processes may share its port
     std::vector<pooler_entry> own_entries{};  // without those that are accepted
+    std::int64_t tcp_user_timeout_ms = 0;
 
     void fields(auto& field) {
         API_FIELDS(name);
         API_FIELDS_IF_SET(failure);
         if (failure) return field("aborts", aborts);
         API_FIELDS(missing_limits, may_have_siblings);
-        API_FIELDS_IF_SET(own_entries);
+        API_FIELDS_IF_SET(own_entries, tcp_user_timeout_ms);
     }
 };
 

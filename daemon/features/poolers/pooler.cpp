@@ -5,6 +5,7 @@
 #include <spdlog/fmt/ranges.h>
 
 #include <algorithm>
+#include <charconv>
 #include <map>
 #include <set>
 #include <string_view>
@@ -35,10 +36,10 @@ bool is_plain_address(const std::string& text) {
     });
 }
 
-// Without them PgBouncer keeps its connections to a silent host for 15 minutes or 2 hours.
+// Without them PgBouncer keeps an idle connection to a silent host for 2 hours.
 std::string missing_tcp_limits(postgres::pooler_settings& settings) {
     std::vector<std::string_view> names;
-    for (const char* name : {"tcp_user_timeout", "tcp_keepalive", "tcp_keepidle"})
+    for (const char* name : {"tcp_keepalive", "tcp_keepidle"})
         if (settings[name] == "0") names.emplace_back(name);
     return fmt::to_string(fmt::join(names, ", "));
 }
@@ -58,6 +59,29 @@ void apply_listen_addr(const std::string& list, api::pooler_address& to) {
 error routing_error(const std::string& purpose, const error& why) {
     return {why.code, fmt::format("could not {}", purpose),
             why.message + (why.detail.empty() ? "" : ": " + why.detail)};
+}
+
+bool is_on_other_host(const config::pooler_section& how) {
+    const auto console = postgres::conninfo::parse(how.console);
+    return console && is_tcp_console(how) &&
+           !is_loopback_name(console->get("host").value_or(console->get("hostaddr").value_or("")));
+}
+
+// Returns the databases that the reload has moved while clients hold connections to the old server.
+task<result<std::vector<postgres::pooled_database>>> reload_route(
+    postgres::connection& console, bool certain, std::vector<primary_address> others) {
+    const auto before = co_await postgres::pooled_databases(console, console_limit);
+    if (!before) co_return before.error();
+    const auto reloaded = co_await postgres::reload_pooler(console, console_limit);
+    if (!reloaded) co_return reloaded.error();
+    const auto after = co_await postgres::pooled_databases(console, console_limit);
+    if (!after) co_return after.error();
+    auto moved = moved_databases(*before, *after, certain, others);
+    if (moved.empty()) co_return moved;
+    const auto held = co_await postgres::databases_with_obsolete_servers(console, console_limit);
+    if (!held) co_return held.error();
+    std::erase_if(moved, [&held](const auto& each) { return !held->contains(each.name); });
+    co_return moved;
 }
 
 }  // namespace
@@ -123,6 +147,9 @@ task<std::vector<api::pooler_facts>> collect_pooler_facts(host_service& host) {
         const std::string ini_file = settings["conffile"];
         facts[i].own_entries = co_await read_own_entries(host, poolers[i], ini_file);
         facts[i].missing_limits = missing_tcp_limits(settings);
+        const std::string& user_timeout = settings["tcp_user_timeout"];
+        std::from_chars(user_timeout.data(), user_timeout.data() + user_timeout.size(),
+                        facts[i].tcp_user_timeout_ms);
         facts[i].may_have_siblings = settings["so_reuseport"] == "1" &&
                                      (is_tcp_console(poolers[i]) ? anonymous : consoles == 1);
     }
@@ -296,15 +323,49 @@ task<result<void>> pooler::resume(std::vector<std::string> names) {
     co_return outcome;
 }
 
-task<result<void>> pooler::route(primary_address to, logging::logger& log) {
+task<result<void>> pooler::drop_clients(std::vector<std::string> names) {
+    const auto there = co_await consoles();
+    if (!there) co_return there.error();
+    result<void> outcome;
+    for (postgres::connection* console : *there)
+        for (const std::string& each : names) {
+            auto done = co_await postgres::kill_database(*console, each, console_limit);
+            if (!done) outcome = std::move(done);
+        }
+    co_return outcome;
+}
+
+task<std::vector<postgres::pooled_database>> pooler::databases_routed_to(primary_address node) {
+    std::vector<postgres::pooled_database> routed;
+    if (how_.route_command.empty() || is_on_other_host(how_)) co_return routed;
+    const bool holds = !sessions_.empty();
+    const auto there = co_await consoles();
+    if (!there) co_return routed;
+    for (postgres::connection* console : *there) {
+        const auto found = co_await postgres::pooled_databases(*console, console_limit);
+        if (!found) continue;
+        for (const postgres::pooled_database& each : *found)
+            if (points_at(each, node)) routed.push_back(each);
+    }
+    if (!holds) sessions_.clear();
+    co_return routed;
+}
+
+task<result<std::vector<postgres::pooled_database>>> pooler::route(
+    primary_address to, std::vector<primary_address> others, logging::logger& log) {
     leads_to_.reset();  // an attempt that fails may still have changed the route
-    auto done = co_await write_route(to, log);
-    if (done) leads_to_ = std::move(to);
+    auto done = co_await write_route(to, std::move(others), log);
+    if (done) {
+        routed_to_ = to.name;
+        leads_to_ = std::move(to);
+    }
     co_return done;
 }
 
-task<result<void>> pooler::write_route(primary_address to, logging::logger& log) {
-    if (how_.route_command.empty()) co_return result<void>();
+task<result<std::vector<postgres::pooled_database>>> pooler::write_route(
+    primary_address to, std::vector<primary_address> others, logging::logger& log) {
+    std::vector<postgres::pooled_database> held;
+    if (how_.route_command.empty()) co_return held;
     auto line = route_line(how_.route_command, to);
     if (!line) co_return line.error();
     process::command what = process::shell_command(std::move(*line));
@@ -318,14 +379,18 @@ task<result<void>> pooler::write_route(primary_address to, logging::logger& log)
     const bool holds = !sessions_.empty();
     const auto there = co_await consoles();
     if (!there) co_return routing_error(purpose, there.error());
-    result<void> reloaded;
+    const bool changes_node = !routed_to_.empty() && routed_to_ != to.name;
+    std::optional<error> failure;
     for (postgres::connection* console : *there) {
-        auto done = co_await postgres::reload_pooler(*console, console_limit);
-        if (!done) reloaded = std::move(done);
+        const auto found = co_await reload_route(*console, changes_node, others);
+        if (found)
+            held.insert(held.end(), found->begin(), found->end());
+        else
+            failure = found.error();
     }
     if (!holds) sessions_.clear();
-    if (!reloaded) co_return routing_error(purpose, reloaded.error());
-    co_return reloaded;
+    if (failure) co_return routing_error(purpose, *failure);
+    co_return held;
 }
 
 }  // namespace repld

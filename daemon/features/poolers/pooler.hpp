@@ -13,19 +13,12 @@
 #include "config/host_config.hpp"
 #include "core/result.hpp"
 #include "features/poolers/pooler_record.hpp"
+#include "features/poolers/pooler_route.hpp"
 #include "logging/log.hpp"
 #include "node/host.hpp"
 #include "postgres/client/pgbouncer.hpp"
 
 namespace repld {
-
-// Where the primary is, for the route command.
-struct primary_address {
-    std::string host;
-    std::string port;
-    std::string name;
-    bool operator==(const primary_address&) const = default;
-};
 
 [[nodiscard]] std::string pooler_name(const config::pooler_section& how);
 [[nodiscard]] bool is_tcp_console(const config::pooler_section& how);
@@ -51,8 +44,16 @@ public:
     task<result<void>> pause();
     task<result<void>> resume(std::vector<std::string> names);
     // Runs the command, and lets PgBouncer read its configuration again. Does nothing without a
-    // command.
-    task<result<void>> route(primary_address to, logging::logger& log);
+    // command. `others`: the other data nodes. Returns the databases in which clients still hold
+    // connections to a former primary.
+    task<result<std::vector<postgres::pooled_database>>> route(primary_address to,
+                                                               std::vector<primary_address> others,
+                                                               logging::logger& log);
+    // None if the pooler is on another host, which may hear of the primary from another node, or if
+    // it finds the primary by itself.
+    task<std::vector<postgres::pooled_database>> databases_routed_to(primary_address node);
+    // Closes all connections of these databases, which then have to be resumed.
+    task<result<void>> drop_clients(std::vector<std::string> names);
 
     // Ends the sessions of prepare().
     void close() { sessions_.clear(); }
@@ -78,11 +79,13 @@ private:
     // One usable session for each process.
     task<result<std::vector<postgres::connection*>>> consoles();
     task<result<void>> find_processes();
-    task<result<void>> write_route(primary_address to, logging::logger& log);
+    task<result<std::vector<postgres::pooled_database>>> write_route(
+        primary_address to, std::vector<primary_address> others, logging::logger& log);
 
     config::pooler_section how_;
     std::vector<session> sessions_;  // one for each process and database: a PAUSE occupies it
     std::optional<primary_address> leads_to_;
+    std::string routed_to_;  // the node of the last route() that succeeded, whatever came after it
 };
 
 // The command line for that primary. Error: refused, where the address has other characters than

@@ -21,6 +21,7 @@ constexpr const char* record_name = "paused-poolers";  // in the state directory
 constexpr std::size_t record_bytes_max = 1024 * 1024;
 constexpr duration record_limit = std::chrono::seconds(2);
 constexpr duration pooler_addresses_limit = std::chrono::seconds(3);
+constexpr duration last_primary_limit = std::chrono::seconds(2);
 constexpr duration turn_limit = std::chrono::seconds(1);
 constexpr duration held_interval = std::chrono::milliseconds(10);  // clients wait
 constexpr duration check_interval = std::chrono::seconds(1);
@@ -52,6 +53,22 @@ activity resuming_of(const pooler& which) {
             "Its clients are waiting. Run RESUME for each paused database on its console.", true};
 }
 
+std::optional<primary_address> pooler_target_of(const member& node) {
+    const auto where = postgres::conninfo::parse_foreign(node.conninfo);
+    if (!where) return std::nullopt;
+    return primary_address{where->get("hostaddr").value_or(where->get("host").value_or("")),
+                           where->get("port").value_or("5432"), node.name};
+}
+
+std::vector<primary_address> other_targets(const cluster_state& state, const primary_address& to) {
+    std::vector<primary_address> others;
+    for (const member& each : state.members)
+        if (auto address = pooler_target_of(each);
+            address && each.role == node_role::data && *address != to)
+            others.push_back(std::move(*address));
+    return others;
+}
+
 task<std::vector<api::pooler_address>> ask_for_poolers(peer_service& peers, node_id id,
                                                        std::string name) {
     const api::client_facts_request request{.own_only = true};
@@ -80,7 +97,8 @@ pooler_keeper::pooler_keeper(const node_services& services)
     : cluster_(services.cluster),
       peers_(services.peers),
       events_(services.events),
-      host_(services.host) {
+      host_(services.host),
+      server_(services.server) {
     for (const config::pooler_section& how : host_.config.poolers) poolers_.emplace_back(how);
     if (services.server) disk_ = std::make_unique<async::disk_worker>();
 }
@@ -126,7 +144,7 @@ void pooler_keeper::add_jobs(scheduler& jobs) {
              .run = std::bind_front(&pooler_keeper::probe, this, poolers_[i].how(), answers)});
     }
     const auto interval = [this] {
-        if (record_) return held_interval;
+        if (record_ && !shut_) return held_interval;
         return poolers_.empty() ? job::never : check_interval;
     };
     jobs.add({.name = "pooler routing",
@@ -211,16 +229,13 @@ void pooler_keeper::keep(pooler_record now) {
         record_ = std::move(now);
         return;
     }
+    shut_ = false;
     for (pooler& each : poolers_) each.close();
 }
 
 std::optional<primary_address> pooler_keeper::leader() const {
     const member* found = cluster_.find(cluster_.leader());
-    if (found == nullptr) return std::nullopt;
-    const auto where = postgres::conninfo::parse_foreign(found->conninfo);
-    if (!where) return std::nullopt;
-    return primary_address{where->get("hostaddr").value_or(where->get("host").value_or("")),
-                           where->get("port").value_or("5432"), found->name};
+    return found != nullptr ? pooler_target_of(*found) : std::nullopt;
 }
 
 pooler* pooler_keeper::find(const std::string& console) {
@@ -240,9 +255,19 @@ task<void> pooler_keeper::check() {
     const auto switching = [this] {
         return cluster_.state() != nullptr && cluster_.state()->switchover;
     };
-    if (switching()) announced_ = true;
+    if (switching()) {
+        announced_ = true;
+        switchover_ = cluster_.state()->switchover;
+    }
     const auto leads = leader();
-    if (leads && !switching()) co_await route(*leads);
+    if (!leads) co_await check_without_leader();
+    if (leads && cluster_.state() != nullptr)
+        leaderless_check_at_ = platform::boot_now() + cluster_.state()->settings.lease_duration / 2;
+    if (leads && !switching()) {
+        const bool writable = cluster_.view().writable;
+        co_await route(*leads);
+        if (writable) switchover_.reset();
+    }
     if (!record_) co_return;
     std::vector<held_databases> over = to_release();
     if (!over.empty()) co_await release(std::move(over));
@@ -255,16 +280,20 @@ task<void> pooler_keeper::route(primary_address to) {
     seen.waiting = record_.has_value();
     seen.late = now >= until_;
     seen.ending = ending_;
-    std::vector<const pooler*> routed;
+    // A primary that was stopped in order has closed its connections.
+    const bool handed_over =
+        switchover_ && switchover_->to == cluster_.leader() &&
+        (switchover_->from == cluster_.id() || peers_.is_linked(switchover_->from));
+    std::vector<pooler*> routed;
     routed.reserve(poolers_.size());
-    std::vector<task<result<void>>> all;
+    std::vector<task<result<std::vector<postgres::pooled_database>>>> all;
     all.reserve(poolers_.size());
     for (pooler& each : poolers_) {
         seen.ready = each.is_ready() || (record_ && record_->names(each.how().console));
         if (!may_route(seen) || each.leads_to() == to) continue;
         if (!failures_.may_try(pooler_step::route, route_of(each.how()), now)) continue;
         routed.push_back(&each);
-        all.push_back(each.route(to, events_.log));
+        all.push_back(each.route(to, other_targets(*cluster_.state(), to), events_.log));
     }
     if (all.empty()) co_return;
     const auto outcomes = co_await all_of(std::move(all));
@@ -273,12 +302,93 @@ task<void> pooler_keeper::route(primary_address to) {
         events_.health.report(routing_of(*routed[i]), outcomes[i]);
         if (outcomes[i]) {
             failures_.end(pooler_step::route, its);
+            // PgBouncer closes an obsolete connection only when its client releases it. With a
+            // silent host that takes 15 minutes, and such connections soon fill the pool.
+            std::string reason = "some were waiting for the former primary";
+            if (!handed_over) co_await drop_stranded(*routed[i], *outcomes[i], std::move(reason));
             continue;
         }
         const error& why = outcomes[i].error();
         fail(pooler_step::route, its,
              {severity::error, "pooler_not_routed", why.message + ": " + why.detail, {}});
     }
+}
+
+// If unsure, the answer is yes.
+task<bool> pooler_keeper::accepts_writes(node_id id) {
+    if (id == cluster_.id()) co_return server_->last().core.state == server_state::primary;
+    const auto session =
+        co_await postgres::connection::open(host_.conninfo.upstream(id), last_primary_limit);
+    if (!session)
+        co_return session.error().code != errc::unreachable&& session.error().code !=
+            errc::timed_out;
+    const auto rows = co_await (*session)->query_simple(
+        "SELECT 1 WHERE pg_catalog.pg_is_in_recovery()", last_primary_limit);
+    co_return !rows || rows->empty();
+}
+
+// A node that is cut off does not hear of a new primary. Its poolers would keep their clients on a
+// server that is fenced or out of reach, so they are sent away, and new ones get no login.
+task<void> pooler_keeper::check_without_leader() {
+    const boot_time now = platform::boot_now();
+    if (!cluster_.is_member() || cluster_.durable().is_dissolved() || poolers_.empty() || ending_ ||
+        now < leaderless_check_at_ || (record_ && !shut_))
+        co_return;
+    const duration lease = cluster_.state()->settings.lease_duration;
+    const member* const last = cluster_.find(cluster_.state()->leader);
+    // A daemon that has just started has to connect first.
+    if (last == nullptr || now < host_.process.started + 2 * lease) co_return;
+    const auto target = pooler_target_of(*last);
+    const node_id id = last->id;
+    leaderless_check_at_ = now + lease;
+    const bool works = co_await accepts_writes(id);
+    if (works && shut_) until_ = now - hopeless_after;  // resumes them
+    if (works || !target || leader()) co_return;
+    for (pooler& each : poolers_) {
+        auto stranded = co_await each.databases_routed_to(*target);
+        // Repeated for the clients that have arrived since, but reported once.
+        std::string reason = shut_ ? "" : "this node has lost contact with the primary";
+        co_await drop_stranded(each, std::move(stranded), std::move(reason));
+    }
+    shut_ = record_.has_value();
+    until_ = platform::boot_now() + held_at_most;
+}
+
+// An empty `reason` records no event.
+task<void> pooler_keeper::drop_stranded(pooler& which,
+                                        std::vector<postgres::pooled_database> stranded,
+                                        std::string reason) {
+    pooler_record record = record_.value_or(pooler_record{});
+    held_databases dropped{which.how().console, {}};
+    for (const postgres::pooled_database& each : stranded)
+        // The RESUME would end a pause that a person has made.
+        if ((!each.paused || record.has(dropped.console, each.name)) &&
+            std::ranges::count(dropped.names, each.name) == 0)
+            dropped.names.push_back(each.name);
+    if (dropped.names.empty()) co_return;
+    // KILL pauses the database. If the disk fails, the record in memory still has it resumed.
+    record.add(dropped);
+    if (record != record_) {
+        const auto written = co_await write(record);
+        if (!written) events_.log.warning(to_string(written.error()));
+    }
+    if (!record_) until_ = platform::boot_now() + held_at_most;
+    keep(std::move(record));
+    announced_ = true;
+    const auto done = co_await which.drop_clients(dropped.names);
+    if (reason.empty()) co_return;
+    const std::string clients =
+        fmt::format("the clients of {} in {}", fmt::join(dropped.names, ", "), which.name());
+    if (done)
+        events_.record({severity::warning,
+                        "pooler_clients_dropped",
+                        fmt::format("disconnected {}: {}", clients, reason),
+                        {}});
+    else
+        events_.record({severity::error,
+                        "pooler_not_routed",
+                        fmt::format("could not disconnect {}: {}", clients, done.error().message),
+                        {}});
 }
 
 std::vector<held_databases> pooler_keeper::to_release() {

@@ -45,6 +45,10 @@ private:
     task<void> check_if_free();
     task<void> check();
     task<void> route(primary_address to);
+    task<void> check_without_leader();
+    task<bool> accepts_writes(node_id id);
+    task<void> drop_stranded(pooler& which, std::vector<postgres::pooled_database> stranded,
+                             std::string reason);
     [[nodiscard]] std::vector<held_databases> to_release();
     task<void> release(std::vector<held_databases> over);
     [[nodiscard]] std::optional<primary_address> leader() const;
@@ -55,6 +59,7 @@ private:
     peer_service& peers_;
     event_service& events_;
     host_service& host_;
+    const server_service* server_;
     std::vector<pooler> poolers_;
     std::unique_ptr<async::disk_worker> disk_;
     std::optional<pooler_record> record_;
@@ -63,6 +68,9 @@ private:
     bool ending_ = false;
     boot_time until_{};  // then it is late
     pooler_failures failures_;
+    std::optional<switchover_plan> switchover_;  // the last one, until the poolers are routed
+    boot_time leaderless_check_at_{};
+    bool shut_ = false;  // the poolers are paused because this node has lost the primary
 };
 
 }  // namespace repld

@@ -385,11 +385,22 @@ void check_pooler_settings(const examined_node& n, finding_sink& out) {
         for (const pinned_entry& each : pinned) out.report(cause_id::pooler, each.text, each.hint);
         if (!pooler.missing_limits.empty())
             out.warning(cause_id::pooler,
-                        fmt::format("{} does not set {}: if the primary's host goes silent, its "
-                                    "clients hang for minutes after the failover",
+                        fmt::format("{} does not set {}: it keeps its connections to a silent host "
+                                    "for hours",
                                     pooler.name, pooler.missing_limits),
-                        "In pgbouncer.ini set tcp_user_timeout = 3000, tcp_keepalive = 1, "
-                        "tcp_keepidle = 1, tcp_keepintvl = 1 and tcp_keepcnt = 2.");
+                        "In pgbouncer.ini set tcp_keepalive = 1, tcp_keepidle = 5, "
+                        "tcp_keepintvl = 1 and tcp_keepcnt = 10.");
+        // Linux itself gives up on a silent host after that time.
+        const std::chrono::milliseconds user_timeout(pooler.tcp_user_timeout_ms);
+        const bool cuts_sessions =
+            user_timeout.count() > 0 && user_timeout < std::chrono::minutes(15);
+        if (cuts_sessions)
+            out.warning(cause_id::pooler,
+                        fmt::format("{} has tcp_user_timeout = {}, which also disconnects a slow "
+                                    "reader and a COPY that waits for a lock",
+                                    pooler.name, pooler.tcp_user_timeout_ms),
+                        "Remove it from pgbouncer.ini and reload PgBouncer. With route_command, "
+                        "repld closes the connections to a lost primary.");
         if (pooler.may_have_siblings)
             out.warning(cause_id::pooler,
                         fmt::format("{} has so_reuseport, and repld neither pauses nor reroutes "
@@ -397,10 +408,10 @@ void check_pooler_settings(const examined_node& n, finding_sink& out) {
                                     pooler.name),
                         "Give each process its own Unix socket, and list those under poolers in "
                         "repld.yaml.");
-        if (!pooler.failure && pinned.empty() && pooler.missing_limits.empty() &&
+        if (!pooler.failure && pinned.empty() && pooler.missing_limits.empty() && !cuts_sessions &&
             !pooler.may_have_siblings)
             out.ok(cause_id::pooler,
-                   fmt::format("{} is responding and has TCP timeouts set", pooler.name));
+                   fmt::format("{} is responding and has TCP keepalives set", pooler.name));
     }
 }
 

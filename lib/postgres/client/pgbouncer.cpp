@@ -66,6 +66,22 @@ task<result<void>> resume_database(connection& console, std::string name, durati
     co_return done;
 }
 
+task<result<void>> kill_database(connection& console, std::string name, duration limit) {
+    std::string command = "KILL " + quote_identifier(name);
+    return say(console, std::move(command), limit);
+}
+
+task<result<std::set<std::string>>> databases_with_obsolete_servers(connection& console,
+                                                                    duration limit) {
+    const auto answer = co_await console.query_simple("SHOW SERVERS", limit);
+    if (!answer) co_return answer.error();
+    std::set<std::string> names;
+    for (std::size_t i = 0; i < answer->size(); ++i)
+        if (answer->text(i, "state") == "active" && answer->text(i, "close_needed") == "1")
+            names.insert(answer->text(i, "database"));
+    co_return names;
+}
+
 task<result<void>> reload_pooler(connection& console, duration limit) {
     return say(console, "RELOAD", limit);
 }

@@ -8,6 +8,7 @@
 
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -45,6 +46,12 @@ struct pooled_database {
 // A database that is not paused, or no longer there, is no error.
 [[nodiscard]] task<result<void>> resume_database(connection& console, std::string name,
                                                  duration limit);
+// Closes all client and server connections of the database, and leaves it paused.
+[[nodiscard]] task<result<void>> kill_database(connection& console, std::string name,
+                                               duration limit);
+// The databases in which a client still holds a server connection that a reload has made obsolete.
+[[nodiscard]] task<result<std::set<std::string>>> databases_with_obsolete_servers(
+    connection& console, duration limit);
 // PgBouncer reads its configuration again.
 [[nodiscard]] task<result<void>> reload_pooler(connection& console, duration limit);
 
