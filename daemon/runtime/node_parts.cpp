@@ -63,10 +63,11 @@ node_parts::node_parts(asio::io_context& event_loop, daemon_start start, logging
       http(
           loop.get_executor(),
           [this](const net::http_request& request) {
-              return answer_http({services.cluster, services.peers, services.events, services.host,
-                                  server ? &*server : nullptr, board, status, inquiry, proofs,
-                                  joining, slots.publisher(), [this] { return failovers.last(); }},
-                                 request);
+              return answer_http(
+                  {services.cluster, services.peers, services.events, services.host,
+                   server ? &*server : nullptr, board, status, inquiry, proofs, joining,
+                   slots.publisher(), statuses, [this] { return failovers.last(); }},
+                  request);
           },
           log, health),
       statuses(services, {board, proofs, joining, server ? &*server : nullptr,

@@ -15,6 +15,7 @@
 #include "report/status/http_answers.hpp"
 #include "report/status/metrics.hpp"
 #include "report/status/patroni_answers.hpp"
+#include "report/status/status_exchange.hpp"
 #include "report/whatif/whatif.hpp"
 
 namespace repld {
@@ -67,6 +68,9 @@ health_facts own_health(const http_context& c) {
         joins ? fmt::format("joining the cluster: {}", c.joining.step()) : seen.core.reason;
     f.damaged = seen.core.fault == error_kind::data_damaged;
     f.streaming = seen.core.streaming;
+    // During a failover no standby streams, and none is missing anything.
+    f.disconnected = v.writable && (!f.streaming || c.statuses.is_reception_stalled());
+    f.delayed = seen.replay_paused || (seen.parameters && seen.parameters->apply_delay != "0");
     f.timeline = seen.timeline;
     f.server_version = seen.server_version;
     if (s == nullptr) return f;

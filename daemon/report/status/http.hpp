@@ -13,6 +13,7 @@
 namespace repld {
 
 class slot_publisher;
+class status_exchange;
 
 struct http_context {
     cluster_service& cluster;
@@ -26,6 +27,7 @@ struct http_context {
     const host_proofs& proofs;
     const join_state& joining;
     const slot_publisher& slots;
+    const status_exchange& statuses;
     std::function<task<std::optional<api::failover_summary>>()> last_failover;
 };
 

@@ -74,6 +74,9 @@ refusal is_standby(const health_facts& f, const standby_conditions& wanted) {
     if (wanted.tagged) return "repld does not support tags";
     if (wanted.replication_state && (*wanted.replication_state != "streaming" || !f.streaming))
         return fmt::format("replication state is not \"{}\"", *wanted.replication_state);
+    // On a quiet database these are few bytes behind, however old their data is.
+    if (wanted.lag_bytes_max && f.delayed) return "WAL replay is delayed or paused";
+    if (wanted.lag_bytes_max && f.disconnected) return "standby is not receiving WAL";
     return behind(f.lag_bytes, wanted.lag_bytes_max);
 }
 

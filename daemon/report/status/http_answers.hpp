@@ -40,6 +40,8 @@ struct health_facts {
     server_state server = server_state::none;
     std::string server_reason;  // why it is not up, or does not stream
     bool streaming = false;
+    bool disconnected = false;  // a primary accepts writes, and this standby does not receive them
+    bool delayed = false;       // by recovery_min_apply_delay, or because replay is paused
     bool damaged = false;  // it refuses every session
     sync_part synchronous = sync_part::none;
     // Behind the primary, as far as that one has told lately; nothing: not known.

@@ -214,10 +214,8 @@ void status_exchange::add_server_status(const node_view& v, node_status& s) cons
         const bool caught_up = s.streaming && o.replay >= o.wal_end && !upstream_lags && !cut_off;
         s.lag_seconds = caught_up ? 0.0 : o.last_replay_age_seconds.value_or(0.0);
         // A walreceiver whose connection is dead counts as streaming until wal_receiver_timeout.
-        if (stall_ && stall_->at == s.receive && cluster_.state() != nullptr)
-            if (const duration stalled = platform::boot_now() - stall_->since;
-                stalled > status_board::silence_limit(*cluster_.state()))
-                s.lag_seconds = std::max(s.lag_seconds, seconds(stalled));
+        if (is_reception_stalled())
+            s.lag_seconds = std::max(s.lag_seconds, seconds(platform::boot_now() - stall_->since));
         s.replay_paused = o.replay_paused;
         add_replay_hold(o, s);
     }
@@ -303,6 +301,11 @@ void status_exchange::add_verdicts(const node_view& v, node_status& s) const {
             s.troubles.push_back(
                 {.text = each.text, .hint = each.hint, .check = each.check, .action = each.action});
     }
+}
+
+bool status_exchange::is_reception_stalled() const {
+    return stall_ && stall_->at == server_->last().wal_end && cluster_.state() != nullptr &&
+           platform::boot_now() - stall_->since > status_board::silence_limit(*cluster_.state());
 }
 
 void status_exchange::track_reception(const node_status& own, boot_time now) {

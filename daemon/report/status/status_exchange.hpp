@@ -51,6 +51,8 @@ public:
     // See peer_service::refresh_status() and refresh_statuses().
     task<bool> refresh(node_id of, duration limit);
     task<void> refresh_outdated();
+    // This standby has received nothing for a while, although the primary is ahead of it.
+    [[nodiscard]] bool is_reception_stalled() const;
 
 private:
     void add_server_status(const node_view& view, node_status& s) const;
