@@ -43,16 +43,16 @@ struct client_string {
     std::string text;
 };
 
-// In seconds; docs/clients.md has the reason for each.
+// In seconds; docs/design/clients.md has the reason for each.
 struct client_timeouts {
-    std::int64_t connect = 0;    // for each host
-    std::int64_t silence = 0;    // ends a session whose host acknowledges nothing
-    std::int64_t statement = 0;  // the same in JDBC, which cannot tell that from a slow statement
+    std::int64_t connect = 0;  // for each host
+    std::int64_t silence = 0;  // ends a session that makes no progress
 };
 
-// A statement that is sent just before an idle session would have ended starts `silence` again, so
-// twice that must fit into a lease. libpq accepts no connect_timeout below 2 s.
+// A driver cannot tell a dead host from a COPY that waits for a lock, and JDBC not even from a slow
+// statement, so `silence` is generous. libpq accepts no connect_timeout below 2 s.
 client_timeouts timeouts_for(const api::client_facts& facts, client_use use) {
+    constexpr std::int64_t silence_min = 30;
     const auto whole_seconds = [](std::int64_t ms) { return (ms + 999) / 1000; };
     const std::int64_t lease = whole_seconds(facts.lease_ms);
     std::int64_t pause = 0;
@@ -60,8 +60,8 @@ client_timeouts timeouts_for(const api::client_facts& facts, client_use use) {
         for (const api::pooler_address& each : facts.poolers)
             pause = std::max<std::int64_t>(pause, each.pause_limit.count());
     return {.connect = std::max<std::int64_t>(2, lease / 3),
-            .silence = std::max<std::int64_t>(2, lease / 2),
-            .statement = whole_seconds(facts.degrade_delay_ms) + 2 * lease + pause};
+            .silence =
+                std::max(silence_min, whole_seconds(facts.degrade_delay_ms) + 2 * lease + pause)};
 }
 
 std::string joined(const std::vector<server_address>& servers, std::string server_address::*part) {
@@ -90,6 +90,7 @@ postgres::conninfo keywords(const client_target& target, client_use use,
 std::string libpq_string(const client_target& target, client_use use,
                          const client_timeouts& limits) {
     auto c = keywords(target, use, limits);
+    if (use == client_use::proxied) return c.to_string();
     c.set("keepalives_idle", "1");
     c.set("keepalives_interval", "1");
     // Linux accepts no more probes than 127.
@@ -117,7 +118,7 @@ std::string jdbc_string(const client_target& target, client_use use,
     // loginTimeout is for all servers together, and the last one needs its time after silent ones.
     const auto all = static_cast<std::int64_t>(target.servers.size()) * limits.connect + 1;
     url += fmt::format("connectTimeout={}&loginTimeout={}", limits.connect, all);
-    if (use != client_use::proxied) url += fmt::format("&socketTimeout={}", limits.statement);
+    if (use != client_use::proxied) url += fmt::format("&socketTimeout={}", limits.silence);
     return url + "&tcpKeepAlive=true";
 }
 
@@ -144,15 +145,15 @@ std::vector<client_string> client_strings(const client_target& target, client_us
 }
 
 // What a connection string cannot say. A pool must retry at least once a second.
-std::vector<client_string> pool_settings(const api::client_facts& facts) {
+std::vector<client_string> pool_settings(const api::client_facts& facts, bool proxied) {
     const client_timeouts limits = timeouts_for(facts, client_use::writes);
+    std::string pgx = fmt::format("ConnectTimeout=10s Dialer.Timeout={}ms Dialer.KeepAlive=1s",
+                                  limits.connect * 500);
+    if (!proxied) pgx += fmt::format(" TCP_USER_TIMEOUT={}", limits.silence * 1000);
     return {{"hikaricp", "connectionTimeout=1000 validationTimeout=250"},
             {"psycopg_pool", "timeout=1 reconnect_timeout=1"},
             {"pg-pool", fmt::format("connectionTimeoutMillis={}", limits.connect * 1000)},
-            {"pgxpool",
-             fmt::format(
-                 "ConnectTimeout=10s Dialer.Timeout={}ms Dialer.KeepAlive=1s TCP_USER_TIMEOUT={}",
-                 limits.connect * 500, limits.silence * 1000)}};
+            {"pgxpool", pgx}};
 }
 
 struct dsn_options {
@@ -276,7 +277,7 @@ exit_code run_dsn(session& s, const dsn_options& options) {
     } else {
         add("writes", client_strings(target, client_use::proxied, facts));
     }
-    if (options.pools) add("pools", pool_settings(facts));
+    if (options.pools) add("pools", pool_settings(facts, !proxy.empty()));
     if (s.out.format == output_format::as_json) {
         s.out.print(pretty(strings));
     } else if (s.out.format == output_format::as_table && !rows.fits(s.out.width)) {
@@ -285,10 +286,11 @@ exit_code run_dsn(session& s, const dsn_options& options) {
         s.out.print(rows);
     }
     if (proxy.empty() && s.out.format == output_format::as_table)
-        s.out.notice(fmt::format(
-            "JDBC's socketTimeout aborts every statement that takes longer, node-postgres needs a "
-            "single address, and psycopg 3.1.7 tries no second host after a timeout; see --proxy{}",
-            options.pools ? "" : ". For connection pools, add --pools"));
+        s.out.notice(
+            fmt::format("these timeouts also end a stalled COPY and a long JDBC statement. Use "
+                        "--proxy for those, "
+                        "for node-postgres, and for psycopg before 3.2.6{}",
+                        options.pools ? "" : ". For connection pools, add --pools"));
     return exit_code::done;  // trouble in the cluster changes no string
 }
 
