@@ -98,7 +98,8 @@ private:
     [[nodiscard]] diagnostic trouble() const {
         std::string text = fmt::format("could not restore \"{}\": restore_command {}",
                                        failure_.name, failure_.problem);
-        if (!failure_.output.empty()) text += ": " + logging::redact(failure_.output);
+        if (!failure_.output.empty())
+            text += ". Its output was: " + logging::redact(failure_.output);
         return {std::move(text),
                 "Repair the archive or restore_command. Streaming and failovers do not need it, "
                 "but a standby that has fallen far behind does.",

@@ -295,6 +295,7 @@ result<command_outcome> require_success(result<command_outcome> outcome, std::st
     e.code = outcome->timed_out ? errc::timed_out : code;
     e.message = "could not " + std::string(purpose);
     e.detail = fmt::format("The command {}.", describe(*outcome));
+    // The HTTP port hides what follows these words (daemon/report/status/public_text.hpp).
     if (const auto text = last_lines(outcome->output); !text.empty())
         e.detail += fmt::format(" Its output was: {}", text);
     return e;

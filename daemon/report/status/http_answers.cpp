@@ -13,6 +13,7 @@
 #include "core/units.hpp"
 #include "node/reporting.hpp"
 #include "report/status/page.hpp"
+#include "report/status/public_text.hpp"
 
 namespace repld {
 
@@ -259,7 +260,9 @@ std::optional<net::http_answer> answer_leader_key(const net::http_request& reque
 }
 
 std::string json_text(const json& value) {
-    return value.dump(-1, ' ', false, json::error_handler_t::replace) + "\n";
+    json shown = value;
+    make_public(shown);
+    return shown.dump(-1, ' ', false, json::error_handler_t::replace) + "\n";
 }
 
 }  // namespace repld

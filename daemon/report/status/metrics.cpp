@@ -13,6 +13,7 @@
 #include "core/sync_set.hpp"
 #include "core/utf8.hpp"
 #include "node/reporting.hpp"
+#include "report/status/public_text.hpp"
 #include "version/version.hpp"
 
 namespace repld {
@@ -129,7 +130,7 @@ void add_health(exposition& to, const metrics_facts& f) {
         if (warning.node && warning.is_problem())
             problems.insert({{"member", *warning.node},
                              {"check", warning.check.name()},
-                             {"cause", warning.text}});
+                             {"cause", public_text(warning.text)}});
     to.gauge("repld_healthy", "1 while cluster show finds no problem.",
              f.shown->has_problems() ? 0 : 1);
     if (problems.empty()) return;

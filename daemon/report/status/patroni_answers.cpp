@@ -7,6 +7,7 @@
 #include "platform/time_text.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "schema/rows.hpp"
+#include "server/inspect/parameter_values.hpp"
 
 namespace repld {
 
@@ -56,6 +57,20 @@ json senders_of(const patroni_facts& f) {
     return all;
 }
 
+// The values of a parameter may be a command, or a secret of an extension.
+json public_changes(json changes) {
+    for (const auto& change : changes.items()) {
+        api::parameter_state parameter;
+        parameter.name = change.key();
+        if (!may_be_secret(parameter)) continue;
+        for (json& value : change.value())
+            if (value.is_string() &&
+                value.get<std::string>().find_first_not_of("0123456789") != std::string::npos)
+                value = "(hidden)";
+    }
+    return changes;
+}
+
 void add_address(json& one, const std::string& conninfo) {
     const auto way = postgres::conninfo::parse_foreign(conninfo);
     if (!way) return;
@@ -90,7 +105,7 @@ json patroni_document(const patroni_facts& f) {
     if (!f.senders.empty()) body["replication"] = senders_of(f);
     if (f.pending_restart.is_object() && !f.pending_restart.empty()) {
         body["pending_restart"] = true;
-        body["pending_restart_reason"] = f.pending_restart;
+        body["pending_restart_reason"] = public_changes(f.pending_restart);
     }
     if (!own.standby()) return body;
     if (own.streaming)

@@ -111,15 +111,19 @@ task<result<process::command_outcome>> run_trial(const start_trial& trial,
 // The messages of a failed start, as one line without the time stamps and severities.
 std::string start_failure_text(const process::command_outcome& outcome) {
     std::vector<std::string> messages;
+    std::vector<std::string> printed;  // perhaps by ssl_passphrase_command
     std::istringstream lines(outcome.output);
     for (std::string line; std::getline(lines, line);) {
         const auto severity = line.find(":  ");
         line.erase(0, severity == std::string::npos ? 0 : severity + 3);
         // ssl_passphrase_command may contain the passphrase, and this text reaches witnesses.
         if (line.find("command \"") != std::string::npos) line = "ssl_passphrase_command failed";
-        if (!line.empty() && line != "database system is shut down") messages.push_back(line);
+        if (!line.empty() && line != "database system is shut down")
+            (severity == std::string::npos ? printed : messages).push_back(line);
     }
-    if (messages.empty()) return fmt::format("postgres {}", process::describe(outcome));
+    if (messages.empty()) messages.push_back("postgres " + process::describe(outcome));
+    if (!printed.empty())
+        messages.push_back(fmt::format("its output was: {}", fmt::join(printed, "; ")));
     return logging::redact(fmt::to_string(fmt::join(messages, "; ")));
 }
 

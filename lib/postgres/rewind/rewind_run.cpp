@@ -8,6 +8,7 @@
 #include <charconv>
 
 #include "async/disk_worker.hpp"
+#include "core/utf8.hpp"
 #include "platform/boottime.hpp"
 #include "platform/unique_fd.hpp"
 #include "postgres/datadir/layout.hpp"
@@ -145,7 +146,8 @@ task<result<rewind_outcome>> run_pg_rewind(std::filesystem::path bin_directory,
         out.words =
             fmt::format("pg_rewind {}; last line of output: {}", process::describe(*ran),
                         ran->output.substr(ran->output.rfind('\n', ran->output.size() - 2) + 1));
-    if (out.words.size() > 2000) out.words.erase(0, out.words.size() - 2000);
+    if (out.words.size() > 2000)
+        out.words = "pg_rewind failed. Its output was: " + utf8_tail(out.words, 2000);
     while (!out.words.empty() && out.words.back() == '\n') out.words.pop_back();
     co_return out;
 }
