@@ -132,7 +132,7 @@ std::vector<move_step> make_patroni_steps(const patroni_cluster& cluster, const 
                          fmt::format("{}, then {}", on_primary, node),
                          {"replctl cluster token",
                           "systemctl disable --now " + shell_text(cluster.units.patroni),
-                          fmt::format("replctl node join {} --token TOKEN", address),
+                          fmt::format("replctl node join {} --token-file - <<< TOKEN", address),
                           mask_patroni(cluster.units)},
                          "Nothing is cloned; a reload reconnects the WAL receiver."});
         if (const std::string from = tags_of(m.conf).replicatefrom;
@@ -146,7 +146,7 @@ std::vector<move_step> make_patroni_steps(const patroni_cluster& cluster, const 
         steps.push_back({"Add a witness",
                          on_primary + ", then the witness",
                          {"replctl cluster token", "replctl setup --witness",
-                          fmt::format("replctl witness join {} --token TOKEN", address)},
+                          fmt::format("replctl witness join {} --token-file - <<< TOKEN", address)},
                          "Use a third host with the package repld-witness, such as one of the DCS. "
                          "Without it two nodes cannot fail over."});
     if (auto step = exclude_unlisted(plan, on_primary)) steps.push_back(*step);

@@ -69,7 +69,8 @@ std::vector<move_step> join_all(const move_plan& plan, const host_file* primary)
     if (primary == nullptr)
         return {{"Join every other host with its existing data",
                  source + ", then the other, for each",
-                 {"replctl cluster token", "replctl node join " + address + " --token TOKEN"},
+                 {"replctl cluster token",
+                  "replctl node join " + address + " --token-file - <<< TOKEN"},
                  joins_with_data}};
     // The first standbys to join take over from the primary's own list.
     enum class turn { listed, unlisted, witness };
@@ -86,7 +87,7 @@ std::vector<move_step> join_all(const move_plan& plan, const host_file* primary)
                     {fmt::format("Rejoin the former primary \"{}\" as a standby", file.node),
                      source + ", then " + file.node,
                      {"replctl cluster token",
-                      "replctl node join " + address + " --token TOKEN --replace"},
+                      "replctl node join " + address + " --replace --token-file - <<< TOKEN"},
                      "Writes it accepted after it was replaced are not in the cluster. Its data "
                      "directory is moved aside, not deleted, and the node is re-cloned."});
                 continue;
@@ -96,7 +97,8 @@ std::vector<move_step> join_all(const move_plan& plan, const host_file* primary)
                 {witnesses ? fmt::format("Join witness \"{}\"", file.node)
                            : fmt::format("Join \"{}\" with its existing data", file.node),
                  source + ", then " + file.node,
-                 {"replctl cluster token", "replctl " + join + address + " --token TOKEN"},
+                 {"replctl cluster token",
+                  "replctl " + join + address + " --token-file - <<< TOKEN"},
                  witnesses
                      ? "Its PostgreSQL server is no longer needed; stop it after the migration."
                      : joins_with_data});

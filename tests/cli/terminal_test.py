@@ -130,7 +130,7 @@ class Terminal(unittest.TestCase):
         answer = {"exit_code": 0, "result": {"token": "k7Qm.s3cr3t", "address": "10.0.0.11:7432",
                                              "expires_seconds": 60}}
         text = self.run_command(["cluster", "token"], [{"answer": answer}])
-        self.assertIn("replctl node join 10.0.0.11:7432 --token k7Qm.s3cr3t", text)
+        self.assertIn("replctl node join 10.0.0.11:7432 --replace --token-file - <<< k7Qm.s3cr3t", text)
 
     def test_token_is_not_among_the_arguments_of_the_process(self):
         path = os.path.join(self.directory, "run", "repld.sock")

@@ -68,7 +68,7 @@ class Reader:
         print(f"{host.name}# {script}\n{output}")
         assert results[-1].returncode == 0, f"{host.name}: {script}\n{output[-2000:]}"
         assert not missing_lines(shown, output), output
-        if token := re.search(r"--token (\S+)", output):
+        if token := re.search(r"--token-file - <<< (\S+)", output):
             self.values["TOKEN"] = token[1]
         return output
 

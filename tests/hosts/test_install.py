@@ -46,7 +46,7 @@ def test_quick_start(new_cluster):
         if name == "n1" and "replctl" in command and not tuned:
             tuned = add_application(hosts["n1"])
         if "TOKEN" in command:
-            command = command.replace("TOKEN", re.search(r"--token (\S+)", to_paste)[1])
+            command = command.replace("TOKEN", re.search(r"--token-file - <<< (\S+)", to_paste)[1])
             assert f"  {command}\n" in to_paste
         output = hosts[name].run(f"cd /srv; {command}").stdout
         if command == "replctl cluster token":

@@ -67,7 +67,7 @@ def make_cluster(lab):
         host = lab[name]
         kind = "witness join" if host.role == "witness" else "node join"
         more = "" if host.role == "witness" else " --replace"
-        command(host, f"replctl {kind} {lab['n1'].peer} --token T{more}",
+        command(host, f"replctl {kind} {lab['n1'].peer}{more} --token-file - <<< TOKEN",
                 lambda host=host: lab.join(host, lab["n1"], replace=True))
     show(wait_protected(lab))
 

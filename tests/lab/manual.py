@@ -28,6 +28,6 @@ def example(section):
 def missing_lines(shown, output):
     """The lines of `shown` that `output` lacks, apart from figures, tokens and column widths. "..." marks an omission."""
     def masked(text):
-        text = re.sub(r"\b[0-9A-F]+/[0-9A-F]{6,8}\b|\b\d+(\.\d+)?( ?(ms|s|min|bytes|kB|MB|GB))?\b|(?<=--token )\S+", "N", text)
+        text = re.sub(r"\b[0-9A-F]+/[0-9A-F]{6,8}\b|\b\d+(\.\d+)?( ?(ms|s|min|bytes|kB|MB|GB))?\b|(?<=<<< )\S+", "N", text)
         return re.sub(r"\s+", " ", re.sub(r"--+", "--", text)).strip()
     return [line for line in shown.splitlines() if any(masked(part) not in masked(output) for part in line.split("..."))]

@@ -73,16 +73,18 @@ exit_code run_create(session& s, const create_options& options) {
     return code;
 }
 
-// On stderr, so that T=$(replctl cluster token) gets the token alone.
+// On stderr, so that T=$(replctl cluster token) gets the token alone. A here-string keeps the token
+// out of the process list, even if the line is run with sudo.
 void explain_token(const session& s, const json& result) {
     const std::string token = text_of(result, "token");
     const std::string address = text_of(result, "address");
     s.out.remark(
         fmt::format("The token is valid for one host and expires in {}. On that host, run:",
                     seconds_text(number_of(result, "expires_seconds").value_or(0))));
-    s.out.remark(fmt::format("  replctl node join {} --token {} --replace", address, token));
+    s.out.remark(
+        fmt::format("  replctl node join {} --replace --token-file - <<< {}", address, token));
     s.out.remark("or, on a witness host:");
-    s.out.remark(fmt::format("  replctl witness join {} --token {}", address, token));
+    s.out.remark(fmt::format("  replctl witness join {} --token-file - <<< {}", address, token));
     s.out.remark(
         "--replace moves that host's data directory aside and clones the primary. Omit it to keep "
         "an existing standby of this cluster.");

@@ -52,6 +52,7 @@ result<std::string> read_token(const join_options& options) {
     if (options.typed_token.empty() && options.token_file.empty()) return std::string();
     std::string text = options.typed_token;
     if (options.token_file == "-") {
+        if (isatty(STDIN_FILENO) == 1) std::fputs("Token: ", stderr);
         std::getline(std::cin, text);
     } else if (!options.token_file.empty()) {
         auto read = platform::read_file(options.token_file, token_file_max);
@@ -99,13 +100,13 @@ void add_join(CLI::App* group, command& chosen, member_kind kind, const char* me
     auto options = std::make_shared<join_options>();
     app->add_option("ADDRESS", options->address, "peer address of any member, host:port")
         ->required();
-    app->add_option(
-           "--token", options->typed_token,
-           "token from \"replctl cluster token\"; not needed if this host has the cluster key")
+    app->add_option("--token", options->typed_token,
+                    "the token itself; other users can see it in ps, so prefer --token-file")
         ->type_name("TOKEN");
-    app->add_option(
-           "--token-file", options->token_file,
-           "read the token from this file, which hides it from ps; \"-\" for standard input")
+    app->add_option("--token-file", options->token_file,
+                    "file with the token from \"replctl cluster token\", \"-\" for standard input; "
+                    "not needed "
+                    "if this host has the cluster key")
         ->type_name("FILE")
         ->excludes("--token");
     if (kind == member_kind::data) {
@@ -134,7 +135,7 @@ void add_node_commands(CLI::App& root, command& chosen) {
     auto* group = add_group(root, "node", "Manage a node and its PostgreSQL server.");
     add_join(group, chosen, member_kind::data,
              "Join a cluster as a standby, cloning the primary if the data directory is empty.",
-             "replctl node join 10.0.0.11:7432 --token T");
+             "replctl node join 10.0.0.11:7432 --token-file - <<< TOKEN");
     add_node_start_check(group, chosen);
     add_node_prepare_stop(group, chosen);
     add_node_check(group, chosen);
@@ -149,7 +150,7 @@ void add_witness_commands(CLI::App& root, command& chosen) {
     auto* group =
         add_group(root, "witness", "Manage witnesses: members that vote but run no PostgreSQL.");
     add_join(group, chosen, member_kind::witness, "Join a cluster as a witness.",
-             "replctl witness join 10.0.0.11:7432 --token T");
+             "replctl witness join 10.0.0.11:7432 --token-file - <<< TOKEN");
     add_unregister(group, chosen, member_role::witness);
 }
 

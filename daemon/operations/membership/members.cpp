@@ -81,14 +81,16 @@ enum class register_as { primary, standby };
 api::reply<api::register_response> show_registration(const node_services& ctx, register_as wanted) {
     if (ctx.server == nullptr)
         return error{errc::refused, "this node is a witness", "",
-                     "Use \"replctl witness join HOST:7432 --token T\"."};
+                     "Run \"replctl cluster token\" on a member, then the \"replctl witness join\" "
+                     "that it prints here."};
     const member* own = ctx.cluster.find(ctx.cluster.id());
     if (own == nullptr || own->leaving)
-        return error{errc::refused, "this node is not in a cluster", "",
-                     wanted == register_as::primary
-                         ? "Run \"replctl cluster create\" on the primary's host."
-                         : "Run \"replctl cluster token\" on a member, then \"replctl node join "
-                           "HOST:7432 --token T\" here. Existing data is reused."};
+        return error{
+            errc::refused, "this node is not in a cluster", "",
+            wanted == register_as::primary
+                ? "Run \"replctl cluster create\" on the primary's host."
+                : "Run \"replctl cluster token\" on a member, then the \"replctl node "
+                  "join\" that it prints here. Without --replace, existing data is reused."};
     const member_role role = ctx.peers.own_status().role;
     const bool is_primary = role == member_role::primary;
     api::reply<api::register_response> reply = api::register_response{
