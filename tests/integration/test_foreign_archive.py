@@ -112,6 +112,21 @@ def test_foreign_wal_that_continues_the_standbys_own_is_not_read_once_it_is_know
     survives_a_power_cut(lab)
 
 
+def test_foreign_wal_stays_reported_after_a_change_of_primary(lab):
+    archive_foreign_wal(lab, recovers=False)
+    audit_now(lab)
+    wait_for(lambda: register_has(lab["n2"], "tainted"), 60, "the standby knows of the foreign files")
+    lab["n1"].replctl("standby", "switchover", "--to", "n2", "--force", limit=90)
+    step = f"gap_acknowledged {timeline_of(lab['n2'])}"
+
+    def reports():
+        return [each for each in lab.show()["warnings"] if each["check"] == "archive contents" and step in each["hint"]]
+    wait_for(reports, 60, "the new primary reports the foreign files")
+    assert lab["n2"].replctl("cluster", "show", check=False).code == 25
+    lab["n2"].replctl("cluster", "settings", *step.split())
+    wait_for(lambda: not reports(), 30, "the acknowledgement ends the report")
+
+
 def test_standbys_read_the_archive_again_once_it_is_clean(lab):
     first, *rest = archive_foreign_wal(lab, recovers=False)
     audit_now(lab)

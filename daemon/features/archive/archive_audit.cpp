@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "async/disk_worker.hpp"
+#include "node/damage_record.hpp"
 #include "platform/boottime.hpp"
 #include "platform/files.hpp"
 #include "postgres/archive/archive_status.hpp"
@@ -340,10 +341,27 @@ private:
     bool serves_partial_ = false;
 };
 
+// The audit covers only the current timeline, and cannot tell later that the files are gone.
+void record_tainted_timeline(const node_services& node, timeline_id current) {
+    const cluster_state* const state = node.cluster.state();
+    if (state == nullptr || state->tainted == 0 || state->tainted >= current) return;
+    node.events.damage.raise(
+        {.kind = api::damage_kind::archive_left,
+         .subject = fmt::format("tainted {}", state->tainted),
+         .timeline = state->tainted,
+         .text = fmt::format("a restore from a backup of timeline {} or earlier is unsafe: another "
+                             "server has archived files under that timeline's names",
+                             state->tainted),
+         .hint = fmt::format("Stop that server and take a new base backup. Then run \"replctl "
+                             "cluster settings gap_acknowledged {}\".",
+                             state->tainted + 1)});
+}
+
 task<void> run_audit(const node_services& node, const std::shared_ptr<archive_audit>& audit,
                      const std::function<task<audit_subject>()>& subject, audit_verdict* verdict) {
     if (node.server->last().server_version == 0) co_return;
     audit_subject now = co_await subject();
+    record_tainted_timeline(node, now.timeline);
     auto found = co_await audit->run(std::move(now));
     node.events.health.set("archive audit", std::move(found));
     *verdict = co_await audit->verdict();
