@@ -253,6 +253,21 @@ def test_no_primary(watched):
     wait_silent(watcher, {"RepldNoPrimary"}, 20 * MINUTE)
 
 
+def test_the_setting_of_a_role_does_not_hide_the_servers_weak_commits(new_lab):
+    lab = new_lab().build(data=2)
+    primary = lab["n1"]
+
+    def forecast():
+        return lab["n2"].replctl("cluster", "whatif", "--lose", "n1", form="json", check=False).json["rows"][0]["data_loss"]
+    wait_for(lambda: forecast() == "none", 40, "no loss is predicted")
+    primary.sql("alter role postgres set synchronous_commit = on")
+    lab.wait_replicated(primary)
+    for host in lab.data_hosts():
+        host.sql("alter system set synchronous_commit = remote_write")
+        host.sql("select pg_reload_conf()")
+    wait_for(lambda: forecast() == "possible", 60, "the forecast knows the server's setting")
+
+
 @pytest.mark.parametrize("setting", [None, "alter role postgres set synchronous_commit = local",
                                      "alter database postgres set synchronous_commit = off",
                                      "alter system set synchronous_commit = remote_write"])

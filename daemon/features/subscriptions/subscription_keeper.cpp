@@ -41,11 +41,14 @@ FROM pg_database d LEFT JOIN pg_subscription s ON s.subdbid = d.oid
   LEFT JOIN settings x ON x.setdatabase = d.oid AND x.name = '{}'
 WHERE s.oid IS NOT NULL OR r.value IS NOT NULL ORDER BY d.datname, s.subname)";
 
-// repld's session overrides the parameter; reset_val is what it began with.
+// repld's session overrides the parameter. reset_val is what it began with, which a setting of its
+// role or database can hide, so the files count too.
 constexpr const char* weak_commits_sql = R"(
 SELECT coalesce(string_agg(whom, ', ' ORDER BY whom), '') AS weak FROM (
   SELECT 'the server' AS whom FROM pg_settings
-    WHERE name = 'synchronous_commit' AND reset_val NOT IN ('on', 'remote_apply')
+    WHERE name = 'synchronous_commit' AND (reset_val NOT IN ('on', 'remote_apply') OR
+      (SELECT f.setting !~* '^(on|true|yes|1|remote_apply)$' FROM pg_show_all_file_settings() f
+        WHERE lower(f.name) = 'synchronous_commit' ORDER BY seqno DESC LIMIT 1))
   UNION ALL
   SELECT coalesce(nullif(concat_ws(' in ', 'role ' || r.rolname, 'database ' || d.datname), ''),
                   'all roles')
