@@ -79,23 +79,24 @@ SELECT chain.oid, format('%s.%I', b.typnamespace::regnamespace, b.typname) AS na
     WHERE castsource = base AND castcontext = 'i') AS implicit_cast
 FROM chain JOIN pg_type b ON b.oid = base WHERE b.typtype <> 'd')";
 
-// Of the column "a" of the table "w".
+// Of the column "a" of the table "w". With outdated statistics, a join would begin with all
+// sequences.
 constexpr const char* sequence_sql = R"(
-  coalesce((SELECT min(s.seqrelid::regclass::text)
-   FROM pg_attribute o
-     JOIN pg_depend d ON d.refclassid = 'pg_class'::regclass AND d.refobjid = o.attrelid
-       AND d.refobjsubid = o.attnum AND d.classid = 'pg_class'::regclass
-     JOIN pg_sequence s ON s.seqrelid = d.objid AND s.seqincrement > 0
-   WHERE o.attrelid = w.root AND o.attname = a.attname),
-  (SELECT min(s.seqrelid::regclass::text)
-   FROM pg_attrdef f
-     JOIN pg_attribute o ON o.attrelid = f.adrelid AND o.attnum = f.adnum
-     JOIN pg_depend d ON d.classid = 'pg_attrdef'::regclass AND d.objid = f.oid
-     JOIN pg_sequence s ON s.seqrelid = d.refobjid AND s.seqincrement > 0
-     JOIN pg_class q ON q.oid = s.seqrelid
-   WHERE f.adrelid IN (w.oid, w.root) AND o.attrelid IN (w.oid, w.root) AND o.attname = a.attname
-     AND q.relowner = (SELECT relowner FROM pg_class WHERE oid = a.attrelid)
-     AND pg_get_expr(f.adbin, f.adrelid) = format('nextval(%L::regclass)', q.oid::regclass))))";
+  coalesce((SELECT min(d.objid::regclass::text) FROM pg_depend d
+   WHERE d.refclassid = 'pg_class'::regclass AND d.refobjid = w.root
+     AND d.refobjsubid =
+       (SELECT attnum FROM pg_attribute WHERE attrelid = w.root AND attname = a.attname)
+     AND (SELECT d.classid = 'pg_class'::regclass AND seqincrement > 0 FROM pg_sequence
+          WHERE seqrelid = d.objid)),
+  (SELECT min((SELECT min(d.refobjid::regclass::text) FROM pg_depend d
+     WHERE d.classid = 'pg_attrdef'::regclass AND d.objid = f.oid
+       AND (SELECT seqincrement > 0 FROM pg_sequence WHERE seqrelid = d.refobjid)
+       AND (SELECT relowner FROM pg_class WHERE oid = d.refobjid)
+         = (SELECT relowner FROM pg_class WHERE oid = w.oid)
+       AND pg_get_expr(f.adbin, f.adrelid) = format('nextval(%L::regclass)', d.refobjid::regclass)))
+   FROM unnest(ARRAY[w.oid, w.root]) rel, LATERAL (SELECT * FROM pg_attrdef WHERE adrelid = rel
+     AND adnum = (SELECT attnum FROM pg_attribute WHERE attrelid = rel AND attname = a.attname)
+     OFFSET 0) f)))";
 
 // Runs a query once for each table "w". OFFSET keeps the planner from joining whole catalogs.
 constexpr const char* each_table_sql =
