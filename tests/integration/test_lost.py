@@ -444,7 +444,7 @@ create role racer; create schema race authorization racer; grant usage on schema
 create table race.t (id int primary key); insert into race.t values (1);
 create function race.trap() returns int language plpgsql as $$ begin
   raise 'superuser: %', (select rolsuper from pg_roles where rolname = current_user); end $$;
-create view race.v as select '(0,1)'::tid as ctid, race.trap() as id;
+create view race.v as select '(0,1)'::tid as ctid, '1'::xid as xmin, 'race.t'::regclass::oid as tableoid, race.trap() as id;
 reset role;
 create function race.swap() returns event_trigger language plpgsql as $$ begin
   alter table race.t rename to gone; alter view race.v rename to t; end $$;

@@ -79,6 +79,7 @@ const std::vector<row> rows = {
      [](doctor_fixture& f) {
          f.view.clocks[2] = {0.95, 0.97};
      }},
+    {2, "clock rate", verdict::warning, [](doctor_fixture& f) { f.view.unmeasured_clocks = {2}; }},
     {9, "state directory", verdict::problem,
      [](doctor_fixture& f) { f.reports[9]["state_writable"] = false; }},
     {1, "disk of the state directory", verdict::problem,
@@ -383,6 +384,7 @@ TEST_CASE("the rate of a clock: what the way there and back leaves open stays op
     REQUIRE(fast);
     CHECK(fast->slowest > 1.05);
     CHECK_FALSE(rate_between(first, {t + 100ms, t + 110ms, 50100ms}));
+    CHECK(rate_between({t, t + 100us, 50s}, {t + 40ms, t + 40100us, 50040ms}));
     CHECK_FALSE(rate_between(first, {t + 1000ms, t + 1010ms, 49s}));
 }
 
