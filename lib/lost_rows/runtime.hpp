@@ -190,8 +190,8 @@ BEGIN
   ignored := set_config('session_replication_role', 'replica', true);
   FOR attempt IN 1..10 LOOP
     BEGIN
-      ignored := set_config('lock_timeout', CASE WHEN waits THEN attempt * 80 ELSE 1 END::text, true)
-        || set_config('search_path', coalesce(path, 'pg_catalog'), true);
+      ignored := set_config('search_path', coalesce(path, 'pg_catalog'), true)
+        || set_config('lock_timeout', CASE WHEN waits THEN attempt * 80 ELSE 1 END::text, true);
       ignored := pg_temp.apply(statements);
       RETURN NULL;
     EXCEPTION
@@ -269,7 +269,8 @@ BEGIN
     RAISE 'a script from another node''s report of this incident has been applied' USING HINT =
       format('Delete the groups that it restored from this one, and run %s.', failure);
   END IF;
-  done := coalesce(pg_temp.recorded(record_name), '') || repeat('0', cardinality(transactions) + span);
+  done := coalesce(pg_temp.recorded(record_name), '')
+    || repeat('0', cardinality(transactions) + span);
   partly := coalesce(pg_temp.recorded(replace(record_name, 'restored_', 'restored_partly_')), '0');
   next_line := pg_temp.recorded(record_name || '_recent');
   unrecorded := next_line IS NOT NULL;

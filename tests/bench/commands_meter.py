@@ -25,7 +25,7 @@ class Size(NamedTuple):
     is_large: bool = False
 
     def tenfold(self):
-        return Size(*(10 * each for each in self[:-2]), self.repeats, True)
+        return self._replace(is_large=True, **{name: 10 * getattr(self, name) for name in self._fields[:-2]})
 
 
 USUAL = Size(tables=100, databases=3, rules=50, events=10_000, megabytes=40, lost_rows=5000, lost_value=4000, repeats=3)
