@@ -57,9 +57,9 @@ TEST_CASE("a typo finds what was meant, anything else finds nothing", "[cli]") {
 
 TEST_CASE("printed commands name the configuration file", "[cli]") {
     const auto named = [](const char* text) { return with_config_file(text, "/srv/a.yaml"); };
-    CHECK(
-        named(R"(Run "replctl doctor", then "replctl node rejoin" on "n2".)") ==
-        R"(Run "replctl doctor -f /srv/a.yaml", then "replctl node rejoin -f /srv/a.yaml" on "n2".)");
+    CHECK(named(R"(Run "replctl doctor", then "replctl node rejoin" on "n2".)") ==
+          R"(Run "replctl doctor -f /srv/a.yaml", then )"
+          R"("replctl node rejoin -f /srv/a.yaml" on "n2".)");
     CHECK(named("  replctl node join a:1\nnext") == "  replctl node join a:1 -f /srv/a.yaml\nnext");
     CHECK(named(R"("replctl cluster lost --sql | psql")") ==
           R"("replctl -f /srv/a.yaml cluster lost --sql | psql")");
