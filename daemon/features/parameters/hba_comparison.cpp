@@ -276,6 +276,9 @@ login_prediction predict_by(const std::vector<api::hba_rule>& rules, const hba_c
         const hba_match match = match_rule(rule, client, by);
         if (match == hba_match::no) continue;
         certain = certain && match == hba_match::yes;
+        const bool binds = rule.method == "scram-sha-256" || rule.method == "md5";
+        if (client.requires_binding && admits(&rule) && !binds && certain)
+            return {login_outcome::locked_out};
         if (admits(&rule)) return {certain ? login_outcome::admitted : login_outcome::unknown};
         if (match == hba_match::yes) return {login_outcome::locked_out, hba_rule_name(rule)};
     }
@@ -286,6 +289,7 @@ login_prediction predict_by(const std::vector<api::hba_rule>& rules, const hba_c
 
 login_prediction predict_login(const std::vector<api::hba_rule>& rules, const hba_client& client) {
     if (client.address.empty()) return predict_by(rules, client, transport::local);
+    if (client.requires_binding) return predict_by(rules, client, transport::ssl);
     login_prediction best = predict_by(rules, client, transport::plain);
     if (login_prediction tls = predict_by(rules, client, transport::ssl); tls.is < best.is)
         best = std::move(tls);

@@ -24,6 +24,7 @@ struct hba_client {
     std::string user;
     std::string address{};  // an IP address or a host name; empty: the local socket
     bool replication = false;
+    bool requires_binding = false;
 };
 
 // Unknown: it depends on a group, a regular expression, a host name or an unread file.

@@ -13,6 +13,7 @@
 #include "features/parameters/login_tests.hpp"
 #include "features/parameters/parameter_step.hpp"
 #include "platform/boottime.hpp"
+#include "postgres/client/channel_binding.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "schema/hba_lines.hpp"
@@ -49,6 +50,7 @@ std::string assumed_address(const member& m) {
 
 void add_member_logins(const node_services& node, const std::string& database, hba_survey& survey) {
     const std::string role = node.host.conninfo.remote_role();
+    const bool binding = postgres::requires_binding(node.cluster.own_member().conninfo);
     for (const member& m : node.cluster.state()->members) {
         if (m.role != node_role::data) continue;
         const auto found = survey.tests.members.find(m.id);
@@ -62,7 +64,7 @@ void add_member_logins(const node_services& node, const std::string& database, h
             const bool works = probe != tested.probes.end() && probe->second.ok;
             if (m.id != node.cluster.id() || works)
                 survey.logins[fmt::format(R"(member "{}")", m.name)].push_back(
-                    {database, role, address, replication});
+                    {database, role, address, replication, binding});
         }
     }
 }
@@ -97,7 +99,8 @@ std::string rule_for(const hba_client& login) {
         login.replication ? "replication" : schema::hba_word(login.database);
     const std::string role = schema::hba_word(login.user);
     if (login.address.empty()) return fmt::format("local {} {} peer", database, role);
-    const auto lines = schema::hba_lines(login.user, login.database, {login.address});
+    const auto lines =
+        schema::hba_lines(login.user, login.database, {login.address}, login.requires_binding);
     if (lines.empty()) return fmt::format("host {} {} ADDRESS scram-sha-256", database, role);
     return fmt::to_string(
         fmt::join(split_words(login.replication ? lines.back() : lines.front()), " "));
@@ -112,7 +115,8 @@ result<void> check_lockout(const hba_survey& survey, const file_texts& files) {
             return error{
                 errc::refused, fmt::format("pg_hba.conf would lock out {}", who),
                 found.rejected_by.empty()
-                    ? "No rule admits it."
+                    ? (login.requires_binding ? "No rule admits it with TLS and scram-sha-256."
+                                              : "No rule admits it.")
                     : fmt::format(R"(The rule "{} reject" matches it.)", found.rejected_by),
                 fmt::format(R"(Add a rule such as "{}" above any that rejects it.)",
                             rule_for(login))};
