@@ -119,19 +119,7 @@ void plan_tls(plan& result, const server_facts& pg) {
     set_parameter(result, pg, "ssl", "on");
 }
 
-// The default networks that `rules`, those of the role for one database, still need. An operator's
-// own count as complete. Setup's do while they admit this host, whose address may have changed.
-std::vector<std::string> missing_default_networks(const std::vector<host_rule>& rules,
-                                                  const host_facts& host) {
-    const bool is_complete = std::ranges::any_of(rules, [&host](const host_rule& rule) {
-        return !rule.is_from_setup || rule.address == "samenet" ||
-               std::ranges::any_of(host.interfaces, [&rule](const auto& each) {
-                   return postgres::network_contains(rule.address, each.address);
-               });
-    });
-    return is_complete ? std::vector<std::string>() : default_networks(host);
-}
-
+// Existing rules for the role count as complete: setup does not widen them unasked.
 bool plan_rules(plan& result, const options& given, const host_facts& host) {
     const server_facts& pg = *host.postgres;
     const char* const type = rules_are_for_tls(given, host) ? "hostssl" : "host";
@@ -144,7 +132,8 @@ bool plan_rules(plan& result, const options& given, const host_facts& host) {
                    std::ranges::count(rule.databases, replication ? "replication" : pg.database) ==
                        0;
         });
-        std::vector<std::string> networks = missing_default_networks(present, host);
+        std::vector<std::string> networks;
+        if (present.empty()) networks = default_networks(host);
         networks.insert(networks.end(), given.allow.begin(), given.allow.end());
         for (const std::string& network : networks) {
             if (std::ranges::count(present, network, &host_rule::address) > 0) continue;

@@ -32,8 +32,15 @@ std::string places_of(const std::vector<host_rule>& rules, Predicate matches) {
 void check_authentication(const access_facts& facts, const postgres::conninfo& own,
                           access_findings& out) {
     const std::string role = own.get("user").value_or("repld");
+    const bool is_named = std::ranges::any_of(
+        facts.rules, [&](const host_rule& rule) { return rule.admits_role(role); });
     const bool other_method = std::ranges::any_of(facts.rules, [&](const host_rule& rule) {
-        return rule.admits_role(role) && rule.method != "scram-sha-256" && rule.method != "md5" &&
+        const bool is_for_members =
+            is_named ? rule.admits_role(role)
+                     : rule.admits_role("all") &&
+                           std::ranges::count(rule.databases, "replication") > 0 &&
+                           !postgres::is_loopback(rule.address.substr(0, rule.address.find('/')));
+        return is_for_members && rule.method != "scram-sha-256" && rule.method != "md5" &&
                rule.method != "password";
     });
     const bool bound = postgres::requires_binding(own);
