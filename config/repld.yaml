@@ -16,8 +16,8 @@ postgres:                # omit this section on a witness
   # Directory of the server binaries; by default derived from the version of the data directory.
   # bin_directory: /usr/lib/postgresql/15/bin
   # How other hosts reach this server. Do not include a password: repld generates one and distributes it
-  # ("replctl cluster password" changes it).
-  conninfo: host=10.0.0.11 port=5432 user=repld dbname=repld
+  # ("replctl cluster password" changes it). Channel binding needs TLS and a scram-sha-256 rule.
+  conninfo: host=10.0.0.11 port=5432 user=repld dbname=repld channel_binding=require
   # The local superuser connection; by default through the Unix socket of the running server.
   # local_conninfo: host=/var/run/postgresql user=postgres dbname=postgres
   # Commands to use instead of pg_ctl, for example where systemd starts the server. "start" and "stop" are enough.
