@@ -115,7 +115,7 @@ def test_the_operators_files_and_settings_are_kept(n1):
     assert n1.read("/etc/sudoers.d/repld").startswith("# mine\npostgres ")
 
     n1.run(f"""sed -i "s/^listen_addresses = 'localhost'/listen_addresses = '10.0.0.11'/" {CONFIG}/postgresql.conf
-        sed -i /samenet/d {CONFIG}/rules; echo '# edited' >> {YAML}; replctl cluster create""")
+        sed -i '/ 10.0.0.0.24 /d' {CONFIG}/rules; echo '# edited' >> {YAML}; replctl cluster create""")
     before, pid = files(n1), postmaster(n1)
     again = run_setup(n1, "--restart")
     assert again["restart_required"] and not again["changed"] and files(n1) == before

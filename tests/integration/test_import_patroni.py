@@ -67,6 +67,7 @@ def test_the_cluster_is_created_in_patronis_mode(host, dynamic, options):
 def test_the_hba_lines_require_tls_where_the_servers_have_it(host):
     made = plan(host, {"postgresql": {"parameters": {"ssl": "on"}}}, "", "")
     assert {command.split()[1] for command in commands_of(made) if command.startswith("# host")} == {"hostssl"}
+    assert all("channel_binding=require" in file["postgres"]["conninfo"] for file in files_of(made))
 
 
 def files_of(made):

@@ -43,7 +43,7 @@ class Cluster:
     """n1 with some data, standbys of it and a witness; and the programs of a later version. Without `start` the hosts are
     there, and nothing runs."""
 
-    def __init__(self, new_lab, to=17, old=None, postgres=None, checksums=False, data=2, settings=None, start=True):
+    def __init__(self, new_lab, to=17, old=None, postgres=None, checksums=False, data=2, settings=None, start=True, **options):
         needs_product()
         self.to, self.bin = to, programs_of(to)
         self.lab = new_lab("major")
@@ -55,7 +55,7 @@ class Cluster:
             # pg_upgrade asks a server that runs in the folder that postmaster.pid names, and takes no relative one.
             sockets = os.path.join(self.lab.dir, f"n{number}", "run")
             self.lab.add(f"n{number}", number, checksums=checksums,
-                         postgres={"unix_socket_directories": f"'{sockets}'", **(postgres or {})})
+                         postgres={"unix_socket_directories": f"'{sockets}'", **(postgres or {})}, **options)
         self.lab.add("w", 9, role="witness")
         self.primary, self.standby = self.lab["n1"], self.lab["n2"]
         if start:

@@ -79,7 +79,8 @@ TEST_CASE("one file alone makes one host") {
     REQUIRE(read.value.postgres.has_value());
     CHECK(read.value.postgres->data_directory == "/var/lib/postgresql/15/main");
     CHECK(read.value.postgres->bin_directory == "/usr/lib/postgresql/15/bin");
-    CHECK(read.value.postgres->conninfo == "host=10.0.0.11 user=repld dbname=repld");
+    CHECK(read.value.postgres->conninfo ==
+          "host=10.0.0.11 user=repld dbname=repld channel_binding=require");
     CHECK(read.value.postgres->service.start == "sudo systemctl start postgresql@15-main");
     CHECK(config::to_string(read.value.peer.advertise) == "10.0.0.11:7432");
 }
@@ -223,7 +224,25 @@ TEST_CASE("the lines for pg_hba.conf require TLS where the servers have it") {
         REQUIRE(plan.has_value());
         CHECK(says(open_hba(*plan).commands, "# hostssl ") == ssl);
         CHECK(says(open_hba(*plan).commands, "# host ") != ssl);
+        CHECK(says({plan->files[0].yaml}, "channel_binding=require") == ssl);
     }
+    const auto unasked = plan_move(conf_of(), {}, check);
+    REQUIRE(unasked.has_value());
+    CHECK_FALSE(says(open_hba(*unasked).commands, "# host "));
+}
+
+TEST_CASE("channel binding is added unless the operator has chosen something else") {
+    const auto binding = [](const char* text) {
+        return with_default_security(postgres::conninfo::parse(text).value(), true)
+            .get("channel_binding")
+            .value_or("");
+    };
+    CHECK(binding("host=a") == "require");
+    CHECK(binding("host=a sslmode=require") == "require");
+    CHECK(binding("host=a channel_binding=disable") == "disable");
+    for (const char* text : {"sslmode=disable", "sslmode=prefer", "sslmode=verify-full",
+                             "sslmode=require sslcert=/a.crt"})
+        CHECK(binding(text).empty());
 }
 
 TEST_CASE("the steps name every host and clone nobody") {

@@ -13,6 +13,7 @@ repld_unit(postgres
   foreign_folders_test.cpp
   gate_decision_test.cpp
   gate_setting_test.cpp
+  hba_file_test.cpp
   member_mark_test.cpp
   package_state_test.cpp
   postmaster_test.cpp
