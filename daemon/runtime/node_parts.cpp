@@ -164,9 +164,9 @@ void node_parts::add_cluster_commands() {
         auto shown = status.show();
         return shown ? std::move(shown->warnings) : std::vector<diagnostic>();
     };
-    add_explain_commands(commands,
-                         {services, peers, rooms, failovers,
-                          [this] { return inquiry.check_configuration(); }, operations, findings});
+    add_explain_commands(
+        commands, {services, peers, rooms, failovers,
+                   [this] { return inquiry.check_configuration(); }, operations, findings, proofs});
     failovers.add_commands(commands);
     damage.add_commands(commands);
     add_whatif_command(commands, {services.cluster, services.peers, concern_sources});

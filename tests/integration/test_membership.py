@@ -134,7 +134,7 @@ def test_a_removal_that_ends_automatic_failover_says_so(members):
     assert not warns()
     members["w"].replctl("node", "leave")
     assert warns()
-    members["w"].replctl("witness", "join", members["n1"].peer)
+    members.join(members["w"], members["n1"])
 
 
 def test_wrong_or_used_token_is_refused(members):

@@ -77,11 +77,12 @@ class Host:
         """The full command line that runs `command` on this host."""
         return [*self.lab.network.enter(self.name), *(sandbox.unprivileged() if unprivileged else []), *command]
 
-    def run(self, *command, limit=60, check=True, unprivileged=True, environment=None):
+    def run(self, *command, limit=60, check=True, unprivileged=True, environment=None, typed=""):
         """Runs a command on this host as the servers' OS user; raises when it fails, unless check=False."""
         begin = time.monotonic()
         done = subprocess.run(self.words(command, unprivileged), cwd=self.dir, capture_output=True, text=True, timeout=limit,
-                              stdin=subprocess.DEVNULL, env={**self.environment(), **(environment or {})})
+                              **({"input": typed} if typed else {"stdin": subprocess.DEVNULL}),
+                              env={**self.environment(), **(environment or {})})
         outcome = Outcome(done.returncode, done.stdout, done.stderr, time.monotonic() - begin)
         if check and outcome.code != 0:
             raise RuntimeError(f"{self.name}: {' '.join(command)}: exit code {outcome.code}\n"
@@ -91,7 +92,15 @@ class Host:
     def replctl(self, *command, limit=60, check=True, form=None):
         """`form` is the output format; Outcome.json reads "json". Without --config, printed commands name no file, and run on any host."""
         flags = ["--format", form] if form else []
-        return self.run(self.binary("replctl"), *flags, *command, limit=limit, check=check, environment={"REPLD_CONFIG": self.config})
+        return self.run(self.binary("replctl"), *flags, *command, limit=limit, check=check, environment={"REPLD_CONFIG": self.config},
+                        typed=self._token_for(command))
+
+    def _token_for(self, command):
+        """What an operator pastes for "--token-file -": a token from the member that the command names."""
+        if ("--token-file", "-") not in zip(command, command[1:]):
+            return ""
+        members = (host for host in self.lab.hosts.values() if host.peer in command and host.daemon_runs())
+        return next((host.replctl("cluster", "token", check=False).out for host in members), "")
 
     def binary(self, name):
         return os.path.join(self.programs, name) if self.programs else self.lab.binary(name)

@@ -119,10 +119,10 @@ task<result<void>> dispatcher::admit(const command_entry& command, json& argumen
     const bool admitted_only = spec.needs == api::condition::admitted;
     if (cluster_.is_member() ? admitted_only && cluster_.view().removed
                              : admitted_only || spec.allows(api::caller::member))
-        co_return error{
-            errc::refused, "this node is no longer a member of the cluster", "",
-            fmt::format("Run the command on a member, or join with \"replctl {} join ADDRESS\".",
-                        server_ == nullptr ? "witness" : "node")};
+        co_return error{errc::refused, "this node is no longer a member of the cluster", "",
+                        fmt::format("Run the command on a member, or join with \"replctl {} join "
+                                    "ADDRESS\" and a new token.",
+                                    server_ == nullptr ? "witness" : "node")};
     // A daemon that has just started may not know the leader yet, or will lead again in a moment.
     const auto led = [this] { return cluster_.leader() != 0 || host_.stopped(); };
     if (spec.needs == api::condition::led)

@@ -10,6 +10,7 @@
 #include "core/spans.hpp"
 #include "core/sync_set.hpp"
 #include "features/peers/peers.hpp"
+#include "features/security/proofs.hpp"
 #include "node/reporting.hpp"
 #include "policy/advice.hpp"
 #include "policy/verdicts.hpp"
@@ -369,12 +370,18 @@ const node_status* status_of_node(const explain_context& ctx, const node_status&
     return id == own.id ? &own : ctx.peers.status(id);
 }
 
+// R60: a cluster that has declared a host lost rotates a generated key.
+bool join_needs_token(const explain_context& ctx) {
+    const auto origin = ctx.proofs.secrets().key_origin();
+    return !origin || *origin == api::secret_origin::generated;
+}
+
 // A server that is still recovering has no position yet, which does not mean that its data is lost.
 sentence_list advice_on(const explain_context& ctx, const remedy& advised,
                         const node_reports& reports) {
     const node_status own = ctx.peers.own_status();
     if (advised.what != remedy::step::no_usable_data) {
-        sentence_list lines = describe(advised, reports);
+        sentence_list lines = describe(advised, reports, join_needs_token(ctx));
         const node_status* status = status_of_node(ctx, own, advised.at);
         if (advised.what == remedy::step::none || status == nullptr) return lines;
         if (const auto defect = defect_of(*status))
@@ -391,7 +398,7 @@ sentence_list advice_on(const explain_context& ctx, const remedy& advised,
                 "WAL. Run \"replctl cluster show\" to follow it.",
                 ctx.cluster.quoted_name(id))};
     }
-    return describe(advised, reports);
+    return describe(advised, reports, join_needs_token(ctx));
 }
 
 // The problems of `cluster show`, except the lease and a new address: the sentences explain those.
@@ -432,12 +439,12 @@ task<api::explain_response> explain_cluster(const explain_context& ctx) {
     // The first sentence says whether there is a primary.
     response.sentences.insert(std::next(response.sentences.begin()), advice.begin(), advice.end());
     response.problems = present_problems(ctx);
-    response.recommended = recommendation_of(advised, found.reports);
+    response.recommended = recommendation_of(advised, found.reports, join_needs_token(ctx));
     // The others do not answer a removed node, which is no reason to force a quorum.
     if (ctx.cluster.view().removed) {
         response.sentences = {fmt::format(
             "This node is no longer a member of the cluster. To add it again, run \"replctl {} "
-            "join ADDRESS\".",
+            "join ADDRESS\" with a new token.",
             ctx.server != nullptr ? "node" : "witness")};
         response.recommended = {};
         response.problems.clear();

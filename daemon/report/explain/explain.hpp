@@ -10,6 +10,7 @@
 namespace repld {
 
 class failover_summaries;
+class host_proofs;
 class peer_list;
 
 struct explain_context : node_services {
@@ -19,6 +20,7 @@ struct explain_context : node_services {
     std::function<task<void>()> check_configuration;
     const operation_lock& operations;
     std::function<std::vector<diagnostic>()> findings;  // the root causes in `cluster show`
+    const host_proofs& proofs;
 };
 
 void add_explain_commands(command_table& table, const explain_context& ctx);

@@ -68,9 +68,9 @@ constexpr const char* wait_for_stranded =
     "Wait for that server, or repair it. Only if it is beyond repair, give up its commits with "
     "\"replctl standby promote --accept-data-loss\".";
 
-std::string advice_for(const remedy& found, const node_reports& reports) {
+std::string advice_for(const remedy& found, const node_reports& reports, bool needs_token = false) {
     const std::string at = member_names(found, {found.at});
-    const std::string command = command_of(found, reports);
+    const std::string command = command_of(found, reports, needs_token);
     switch (found.what) {
         case remedy_step::none: return {};
         case remedy_step::wait: return fmt::format("{} can be elected; no action is needed.", at);
@@ -81,9 +81,12 @@ std::string advice_for(const remedy& found, const node_reports& reports) {
         case remedy_step::join:
             return fmt::format(
                 "A quorum was forced without {0}, and \"{1}\" is now the primary. To rejoin the "
-                "cluster, run \"{2}\" on {0}. Writes that exist only here will be discarded; copy "
+                "cluster, run \"{2}\" on {0}{3}. Writes that exist only here will be discarded; "
+                "copy "
                 "them first.",
-                at, reports.at(found.at).other_era->leader, command);
+                at, reports.at(found.at).other_era->leader, command,
+                needs_token ? ", and paste a token from \"replctl cluster token\" on the primary"
+                            : "");
         case remedy_step::resume:
             if (reports.at(found.at).leads_without_primary)
                 return fmt::format(
@@ -146,13 +149,14 @@ task<survey> survey_members(const cluster_service& cluster, peer_service& peers)
     co_return found;
 }
 
-std::string command_of(const remedy& found, const node_reports& reports) {
+std::string command_of(const remedy& found, const node_reports& reports, bool needs_token) {
     if (found.what != remedy_step::join) return api::remedy_command(found).value_or("");
     const member* self = found.newest->value.find(found.at);
     const std::string& address = reports.at(found.at).other_era->address;
+    const char* token = needs_token ? " --token-file -" : "";
     if (self != nullptr && self->role == node_role::witness)
-        return fmt::format("replctl witness join {}", address);
-    return fmt::format("replctl node join {} --replace", address);
+        return fmt::format("replctl witness join {}{}", address, token);
+    return fmt::format("replctl node join {} --replace{}", address, token);
 }
 
 std::vector<std::string> describe_loss(const remedy& found) {
@@ -177,7 +181,8 @@ std::vector<std::string> describe_loss(const remedy& found) {
     return lines;
 }
 
-std::vector<std::string> describe(const remedy& found, const node_reports& reports) {
+std::vector<std::string> describe(const remedy& found, const node_reports& reports,
+                                  bool needs_token) {
     if (found.what == remedy_step::none) return {};
     std::vector<std::string> lines;
     if (found.what == remedy_step::wait && !found.stranded.empty()) {
@@ -191,7 +196,7 @@ std::vector<std::string> describe(const remedy& found, const node_reports& repor
                 fmt::format("{} cannot take part in an election: {}. Wait for it or repair it "
                             "before you accept any data loss.",
                             member_names(found, {id}), why));
-    lines.push_back(advice_for(found, reports));
+    lines.push_back(advice_for(found, reports, needs_token));
     if (found.what >= remedy_step::promote)
         for (std::string& line : describe_loss(found)) lines.push_back(std::move(line));
     return lines;
@@ -225,14 +230,15 @@ std::optional<error> why_promotion_fails(const remedy& needed, const node_report
 }
 
 std::optional<api::recommendation> recommendation_of(const remedy& found,
-                                                     const node_reports& reports) {
+                                                     const node_reports& reports,
+                                                     bool needs_token) {
     if (found.what == remedy_step::none) return std::nullopt;
     const auto names = [&](const node_set& ids) {
         std::vector<std::string> list;
         for (const node_id id : ids) list.push_back(member_name(found, id));
         return list;
     };
-    const std::string command = command_of(found, reports);
+    const std::string command = command_of(found, reports, needs_token);
     node_set stranded;
     for (const auto& [id, bytes] : found.stranded) stranded.insert(id);
     return api::recommendation{.action = found.what,

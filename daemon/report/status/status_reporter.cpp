@@ -99,9 +99,10 @@ api::reply<api::cluster_report> status_reporter::show_all() const {
     if (!cluster_.is_member() || cluster_.view().removed)
         report.warnings = {
             {.text = "this node is no longer a member of the cluster",
-             .hint = fmt::format("This output may be out of date; run the command on another node. "
-                                 "To add this node again, run \"replctl {} join ADDRESS\".",
-                                 server_ ? "node" : "witness")}};
+             .hint = fmt::format(
+                 "This output may be out of date; run the command on another node. "
+                 "To add this node again, run \"replctl {} join ADDRESS\" with a new token.",
+                 server_ ? "node" : "witness")}};
     return {std::move(report), {}, exit_code};
 }
 

@@ -83,7 +83,7 @@ def removed_node_returns(trial):
     told = standby.replctl("daemon", "status", check=False)
     trial.check("member" in told.out + told.err, f"its daemon says why: {(told.out + told.err).strip()[-300:]}", "I7")
     trial.check(len(trial.lab.show(trial.old)["nodes"]) == 2, "it is no member")
-    joined = trial.lab.join(standby, trial.old, token=False, replace=True, check=False)
+    joined = trial.lab.join(standby, trial.old, replace=True, check=False)
     trial.check(joined.code == 0, f"it may join again: {joined.err.strip()[:200]}", "I8")
 
 
