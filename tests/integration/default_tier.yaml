@@ -21,6 +21,9 @@ failover:
   - test_partition.py::test_primary_is_cut_off_and_comes_back[async-drop]
   - test_partition.py::test_one_way_cut
   - test_partition.py::test_lost_quorum
+  # Two writers: a rotation of the key cut off the notice that stops a lost primary.
+  - test_removed_access.py::test_a_paused_primary_that_was_removed_stops
+  - test_removed_access.py::test_a_lost_primary_stops_after_two_rotations[member]
 logical_slots:
   - test_logical_slots.py::test_three_consumers_get_everything_through_a_switchover_and_a_crash
   - test_standby_limits.py::test_every_parameter_that_sizes_the_server_is_classified

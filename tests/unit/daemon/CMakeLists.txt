@@ -25,7 +25,7 @@ repld_unit(daemon
   jobs_test.cpp
   journal_test.cpp
   leader_absence_test.cpp
-  join_tokens_test.cpp
+  join_tokens_test.cpp public_text_test.cpp removed_access_test.cpp
   login_trouble_test.cpp
   look_pace_test.cpp
   lost_commands_test.cpp
