@@ -86,7 +86,7 @@ def test_the_timeouts_follow_the_cluster(lab):
     printed = drivers.dsn(lab)
     for key, value in (("lease_duration", "6s"), ("degrade_delay", "5s")):
         primary.replctl("cluster", "settings", key, value)
-    assert {"connect_timeout=4", "tcp_user_timeout=6000"} <= set(printed["writes"]["libpq"].split())
+    assert {"connect_timeout=4", "tcp_user_timeout=54000"} <= set(printed["writes"]["libpq"].split())
     assert "socketTimeout=54&" in printed["writes"]["jdbc"] and "socketTimeout=59&" in printed["pooled"]["jdbc"]
 
 

@@ -76,6 +76,12 @@ def test_a_pooler_that_was_down_while_the_role_moved_and_returned(trio):
         trio.wait_healthy(60)
 
 
+def test_doctor_warns_of_tcp_user_timeout(trio):
+    old, _, host = places(trio)
+    with Pooler(host, old, more="tcp_user_timeout = 3000\n") as pooler, named_by(trio, host, pooler.section()):
+        wait_for(lambda: "tcp_user_timeout" in old.replctl("doctor", check=False).out, 30, "the setting is reported")
+
+
 def test_a_pooler_that_cannot_be_paused_is_reported(trio):
     """By `doctor`, the dry run and `cluster show`; with `when_busy: abort` it blocks the switchover while it has clients."""
     old, new, host = places(trio)
@@ -85,7 +91,7 @@ def test_a_pooler_that_cannot_be_paused_is_reported(trio):
         return done.code, [row["verdict"] for row in done.json["checks"] if row["check"] == "poolers"]
     with known_to_repld(trio, host, "when_busy: abort") as pooler:
         wait_for(lambda: checked() == (0, ["ok"]), 30, "the switchover is possible")
-        assert "tcp_user_timeout" in old.replctl("doctor", check=False).out
+        assert "tcp_keepidle" in old.replctl("doctor", check=False).out
         assert host.stop_daemon() == 0
         assert checked() == (REFUSED, ["blocked"])
         trio.start_daemon(host)

@@ -76,9 +76,9 @@ def test_haproxy_follows_the_primary(proxy):
     new = wait_for(lambda: write(len(written)), 10 * LEASE, "writes go on")
     print(f"writes again after {time.monotonic() - moment:.2f} s")
     assert new in standbys
-    wait_for(lambda: answers_from(readers[new]) is None, 10, "read sessions leave the promoted standby")
     (other,) = standbys - {new}
-    assert answers_from(readers[other]) == other
+    wait_for(lambda: {through(READS, where) for _ in range(8)} == {other}, 20, "new readers avoid the promoted standby")
+    assert {address: answers_from(link) for address, link in readers.items()} == {new: new, other: other}
     proxy.network.heal()
     primary = proxy.wait_healthy(90)
     assert primary.address == new

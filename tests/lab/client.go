@@ -23,7 +23,7 @@ func open(dsn string) (*pgxpool.Pool, error) {
 	dialer := net.Dialer{Timeout: time.Second, KeepAlive: time.Second}
 	dialer.Control = func(_, _ string, socket syscall.RawConn) error {
 		return socket.Control(func(fd uintptr) {
-			unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, 3000)
+			unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, 30000)
 		})
 	}
 	config.ConnConfig.DialFunc = dialer.DialContext

@@ -65,7 +65,7 @@ def _longest_gap(moment, times):
 
 
 @contextlib.contextmanager
-def _silent(lab, name):
+def silent(lab, name):
     """The lab's cut alone would still let that host's packets reach the applications, which are on no host."""
     rule = ["INPUT", "-s", lab[name].address, "-j", "DROP"]
     lab.network.cut(name, "drop")
@@ -85,7 +85,7 @@ def play(lab, event, running, limit=45):
         wait_for(record.acknowledged, 20, "the database is written to")
         moment = time.monotonic()
         if lost:
-            faults.enter_context(_silent(lab, lost))
+            faults.enter_context(silent(lab, lost))
         elif event == "crash":
             lab[old].kill_postmaster()
         else:

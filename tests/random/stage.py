@@ -75,7 +75,7 @@ class Stage(contextlib.ExitStack):
         for number in range(1, data + 1):
             host = lab.add(f"n{number}", number, postgres=server, checksums=self.layout.checksums, initdb=["--wal-segsize=1"],
                            hba="host all,replication repld {net} scram-sha-256\n")
-            self.poolers[host] = pooler.Pooler(host, lab["n1"], more="ignore_startup_parameters = options\ntcp_user_timeout = 5000\n"
+            self.poolers[host] = pooler.Pooler(host, lab["n1"], more="ignore_startup_parameters = options\n"
                                                "tcp_keepidle = 2\ntcp_keepintvl = 1\ntcp_keepcnt = 3\nlog_connections = 0\n")
             settings.write_file(host.config, f"{settings.repld_text(host)}poolers:\n{self.enter_context(self.poolers[host]).section()}")
             if not self.layout.benign:
