@@ -22,6 +22,7 @@ repld_unit(daemon
   host_settings_test.cpp stop_verdict_test.cpp
   http_answers_test.cpp
   join_history_test.cpp
+  join_port_test.cpp
   jobs_test.cpp
   journal_test.cpp
   leader_absence_test.cpp

@@ -144,6 +144,16 @@ TEST_CASE("health checks: lag is bounded when it is asked for") {
     }
 }
 
+TEST_CASE("health checks: a delayed or disconnected standby is within no limit on the lag") {
+    health_facts f = replica_facts();
+    f.lag_bytes = 0;
+    f.delayed = GENERATE(false, true);
+    f.disconnected = !f.delayed;
+    CHECK(status(f, "/replica", {{"lag", "1GB"}}) == 503);
+    CHECK(status(f, "/read-only", {{"lag", "1GB"}}) == 503);
+    CHECK(status(f, "/replica") == 200);
+}
+
 TEST_CASE("health checks: a limit on the lag is read as Patroni reads it") {
     struct row {
         const char* text;

@@ -100,3 +100,17 @@ TEST_CASE("a route command gets the address of the primary, and nothing that a s
     for (const char* host : {"", "a b", "$(id)", "a;b", "a'b", "a\nb"})
         CHECK_FALSE(route_line("%h", {host, "5432", "n2"}).has_value());
 }
+
+TEST_CASE("only databases that have left another node count as moved") {
+    using databases = std::vector<postgres::pooled_database>;
+    const databases before{{"app", false, "n1", "5432"}, {"pinned", false, "n1", "5432"}};
+    const databases after{{"app", false, "10.0.0.12", "5432"},
+                          {"pinned", false, "n1", "5432"},
+                          {"new", false, "10.0.0.12", "5432"}};
+    const databases moved{after.front()};
+    CHECK(moved_databases(before, after, true, {}) == moved);
+    CHECK(moved_databases(before, after, false, {{"10.0.0.11", "5432", "n1"}}) == moved);
+    // The first route of a daemon may only spell the primary's address differently.
+    CHECK(moved_databases(before, after, false, {{"10.0.0.13", "5432", "n3"}}).empty());
+    CHECK(moved_databases(before, after, false, {{"n1", "5433", "n3"}}).empty());
+}

@@ -175,6 +175,32 @@ TEST_CASE("postmaster.pid is removed if one of repld's programs has taken the pr
     CHECK_FALSE(std::filesystem::exists(dir.path() / "postmaster.pid"));
 }
 
+TEST_CASE("the lock files of all sockets are removed if they predate the boot") {
+    const testing::temporary_directory dir;
+    const testing::temporary_directory first;
+    const testing::temporary_directory second;
+    const bool predates = GENERATE(false, true);
+    const bool has_pid_file = GENERATE(false, true);
+    std::ofstream(dir.path() / "postgresql.conf")
+        << "unix_socket_directories = '" << first.path().string() << ", \""
+        << second.path().string() << "\"'\n";
+    std::vector files{first.path() / ".s.PGSQL.5432.lock", second.path() / ".s.PGSQL.5432.lock"};
+    if (has_pid_file) files.push_back(dir.path() / "postmaster.pid");
+    const auto write = [](const std::filesystem::path& file, const std::filesystem::path& data,
+                          bool old) {
+        std::ofstream(file) << ::getpid() << "\n" << data.string() << "\n1\n5432\n";
+        if (old)
+            std::filesystem::last_write_time(
+                file, std::filesystem::last_write_time(file) - std::chrono::years(10));
+    };
+    for (const auto& file : files) write(file, dir.path(), predates);
+    const auto foreign = second.path() / ".s.PGSQL.5433.lock";
+    write(foreign, first.path(), true);
+    REQUIRE(drop_stale_pid_file(dir.path()));
+    for (const auto& file : files) CHECK(std::filesystem::exists(file) == !predates);
+    CHECK(std::filesystem::exists(foreign));
+}
+
 TEST_CASE("an empty postmaster.pid, which prevents a start, is removed") {
     const testing::temporary_directory dir;
     put_pid_file(dir.path(), "");
