@@ -133,6 +133,15 @@ def test_sessions_survive_without_repld(lab):
         assert [server_of(each) for each in opened] == before
 
 
+def test_sessions_survive_a_reload_of_haproxy(lab):
+    """As after adding a node."""
+    with sessions(through(WRITES), through(READS), through(POOLERS)) as opened:
+        before = [server_of(each) for each in opened]
+        lab.proxy.reload()
+        holds_for(STALL, lambda: [server_of(each) for each in opened] == before, "the sessions work")
+        assert [reached(through(port)) for port in (WRITES, READS, POOLERS)] == before
+
+
 def test_a_write_session_survives_a_gap_in_the_clients_network(lab):
     rule = ["INPUT", "-s", lab["n1"].address, "-j", "DROP"]
     with sessions(through(WRITES)) as (session,), ThreadPoolExecutor() as threads:

@@ -28,7 +28,8 @@ def routed(lab):
             bouncer = stack.enter_context(pooler.Pooler(host, lab["n1"], more=timeouts))
             stack.enter_context(pooler.named_by(lab, host, bouncer.section()))
             lab.wait_healthy(60)
-        stack.enter_context(proxy.Proxy(lab)).wait_for_poolers()
+        lab.proxy = stack.enter_context(proxy.Proxy(lab))
+        lab.proxy.wait_for_poolers()
         yield lab
 
 

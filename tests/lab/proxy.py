@@ -38,7 +38,7 @@ class Proxy:
         with open(self._file, "w", encoding="utf-8") as file:
             file.write(text)
         self._hosts = len(lab.data_hosts())
-        self._process = None
+        self._processes = []
 
     @property
     def dsn(self):
@@ -49,10 +49,17 @@ class Proxy:
         return [*sandbox.unprivileged(), *command]
 
     def __enter__(self):
-        with open(os.path.join(self.dir, "haproxy.log"), "w", encoding="utf-8") as log:
-            self._process = subprocess.Popen([PROGRAM, "-db", "-f", self._file], stdout=log, stderr=log,
-                                             stdin=subprocess.DEVNULL)
+        self._start()
         return self
+
+    def _start(self, *more):
+        with open(os.path.join(self.dir, "haproxy.log"), "a", encoding="utf-8") as log:
+            self._processes.append(subprocess.Popen([PROGRAM, "-db", "-f", self._file, *more], stdout=log, stderr=log,
+                                                    stdin=subprocess.DEVNULL))
+
+    def reload(self):
+        """A new process takes the ports, and the old one finishes its sessions."""
+        self._start("-sf", str(self._processes[-1].pid))
 
     def wait_for_poolers(self):
         """Until no client is led to a host without PgBouncer any more."""
@@ -65,5 +72,6 @@ class Proxy:
         wait_for(leads, 20, "HAProxy leads to those PgBouncers that run")
 
     def __exit__(self, *_):
-        self._process.kill()
-        self._process.wait()
+        for process in self._processes:
+            process.kill()
+            process.wait()
