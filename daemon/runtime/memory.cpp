@@ -12,6 +12,7 @@ constexpr int heap_slack_bytes = 1 << 20;
 
 // Takes microseconds unless there is something to return.
 task<void> trim_heap(node_services services) {
+    if (services.host.disk.is_busy()) co_return;
     static_cast<void>(
         co_await services.host.disk.run(async::job(::malloc_trim, 0U), heap_trim_interval));
 }

@@ -116,8 +116,8 @@ class reader_pool : public std::enable_shared_from_this<reader_pool> {
 public:
     using loan = std::shared_ptr<table_reader>;
 
-    result<loan> borrow(const node_services& s, const request_context& context,
-                        const api::command_spec& command) {
+    result<loan> lend(const node_services& s, const request_context& context,
+                      const api::command_spec& command) {
         if (auto refusal = check_access(s, context)) return std::move(*refusal);
         if (!s.cluster.leads())
             return error{errc::unreachable, fmt::format("node {} is not the primary",
@@ -165,7 +165,7 @@ task<api::reply_to<api::present_rows_request>> serve_present_rows(node_services 
     if (auto refusal = check_access(s, context)) co_return std::move(*refusal);
     if (context.from == 0 && !s.cluster.leads() && s.cluster.leader() != 0)
         co_return co_await s.peers.call(s.cluster.leader(), wanted);
-    const auto reader = readers->borrow(s, context, api::present_rows_request::command);
+    const auto reader = readers->lend(s, context, api::present_rows_request::command);
     if (!reader) co_return reader.error();
     auto found = co_await (*reader)->find_present(wanted);
     readers->give_back(s, context.from, *reader);
@@ -175,7 +175,7 @@ task<api::reply_to<api::present_rows_request>> serve_present_rows(node_services 
 task<result<api::lost_lookup_response>> serve_lookup(node_services s, shared_readers readers,
                                                      api::lost_lookup_request wanted,
                                                      request_context context) {
-    const auto reader = readers->borrow(s, context, api::lost_lookup_request::command);
+    const auto reader = readers->lend(s, context, api::lost_lookup_request::command);
     if (!reader) co_return reader.error();
     auto relations = co_await (*reader)->identify(std::move(wanted.relations));
     if (!relations) co_return relations.error();
@@ -196,7 +196,7 @@ bool may_be_rejoining(const node_services& s, node_id peer) {
 task<result<api::row_versions_response>> serve_versions(node_services s, shared_readers readers,
                                                         api::row_versions_request wanted,
                                                         request_context context) {
-    const auto reader = readers->borrow(s, context, api::row_versions_request::command);
+    const auto reader = readers->lend(s, context, api::row_versions_request::command);
     if (!reader) co_return reader.error();
     if (!may_be_rejoining(s, context.from))
         co_return error{errc::refused, "row versions are sent only to a node that is rejoining"};
