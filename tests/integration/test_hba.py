@@ -9,6 +9,7 @@ import pytest
 from conftest import PATIENT, needs_product
 from lab import network
 from lab.lab import Lab, wait_for
+from lab.manual import example, missing_lines
 from test_parameters import configure
 from test_sync import app_logs_in, read
 
@@ -58,6 +59,7 @@ def lab_fixture(cluster):
     for host in cluster.data_hosts():
         prepend(host, b"host all app all reject\n")
         host.sql("select pg_reload_conf()")
+    wait_for(lambda: not admitting(cluster), 20, "the reloads")
     yield cluster
     for (host, name), content in before.items():
         write(cluster[host], name, content)
@@ -85,9 +87,16 @@ def test_a_rule_reaches_every_data_node_from_any_of_them(lab):
     assert again.code == 0 and not again.json["changed"], again
 
 
+def test_the_manuals_example(lab):
+    command, shown = example("parameters.md#change-pg_hbaconf-on-all-nodes").split("\n", 1)
+    prepend(lab["n1"], b"hostssl shop app 10.1.0.0/16 scram-sha-256\n")
+    assert not missing_lines(shown, lab["n1"].replctl(*command.split()[2:]).out)
+
+
 def test_a_rule_is_removed_only_with_consent(lab):
     prepend(lab["n2"], APP)
     lab["n2"].sql("select pg_reload_conf()")
+    wait_for(lambda: admitting(lab), 20, "the reload")
     assert hba(lab["n1"]).code == 1 and admitting(lab) == ["n2"]
     assert hba(lab["n1"], "--yes").code == 0 and not admitting(lab)
 
@@ -99,7 +108,7 @@ def test_a_rule_is_removed_only_with_consent(lab):
     ("pg_hba.conf", lambda text: f"host replication all {network.PREFIX}2/32 reject\n".encode() + text, '"n2"'),
     ("pg_hba.conf", lambda text: text.replace(b"host replication", b"#"), '"n1"'),
     ("pg_hba.conf", lambda text: text.replace(b"local all", b"#"), "local"),
-    ("pg_hba.conf", lambda text: b"", "local"),
+    ("pg_hba.conf", lambda text: b"", '"n1"'),
 ], ids=["syntax", "missing list", "ident", "rejected member", "no replication", "no local login", "only the new rule"])
 def test_a_bad_file_is_refused_before_any_server_loads_it(lab, name, edit, named):
     write(lab["n1"], name, edit(read(lab["n1"], name)))

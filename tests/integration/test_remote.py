@@ -7,6 +7,7 @@ import pytest
 
 from conftest import PATIENT, needs_product
 from lab.lab import Lab, wait_for
+from lab.manual import example
 from test_parameters import configure
 
 
@@ -51,7 +52,7 @@ def test_a_restart_reports_its_progress_and_who_asked(lab):
     before = started(lab["n1"]), started(lab["n2"])
     assert run(lab["n1"], "node service --action restart --node n2 --dry-run", form="json").json["node"] == "n2"
     assert started(lab["n2"]) == before[1]
-    done = run(lab["n1"], "node service --action restart --node n2")
+    done = run(lab["n1"], example("maintenance.md#run-a-command-on-another-node").removeprefix("replctl"))
     assert done.code == 0 and "stop" in done.err and '"n2"' in done.out and "this node" not in done.out, done
     assert started(lab["n1"]) == before[0] and started(lab["n2"]) != before[1]
     wait_for(lambda: '@n1 requested "node service --action restart"' in requests(lab), 30, "the event")
@@ -81,7 +82,7 @@ def test_rejoin_starts_a_stopped_standby(lab):
 def test_a_clone_replaces_the_other_nodes_data(lab):
     before = [os.stat(os.path.join(host.data, "PG_VERSION")).st_ino for host in (lab["n1"], lab["n2"])]
     assert run(lab["n1"], "standby clone --node n2").code == 1, "it needs confirmation"
-    done = run(lab["n1"], "standby clone --node n2 --yes --verify")
+    done = run(lab["n1"], "standby clone --node n2 --yes --max-rate 8MB")
     assert done.code == 0 and "clone" in done.err, done
     after = [os.stat(os.path.join(host.data, "PG_VERSION")).st_ino for host in (lab["n1"], lab["n2"])]
     assert after[0] == before[0] and after[1] != before[1]
@@ -116,6 +117,9 @@ def test_a_node_that_is_lost_during_a_command_or_before_it_is_named(lab):
     n2 = lab["n2"]
     marker = os.path.join(n2.dir, "cloning")
     configure([n2], f'clone_command: "touch {marker}; sleep 20; test -d %d; false"')
+    n2.stop_daemon()
+    lab.start_daemon(n2)
+    lab.wait_healthy()
     with ThreadPoolExecutor() as pool:
         clone = pool.submit(run, lab["n1"], "standby clone --node n2 --yes")
         wait_for(lambda: os.path.exists(marker) or clone.done(), 60, "n2 runs its own clone command")

@@ -152,7 +152,7 @@ std::string fingerprint_of(const own_side& own, const file_texts& planned) {
     return fmt::format("{:x}", std::hash<std::string>()(all));
 }
 
-error files_changed() {
+error edited_meanwhile() {
     return {errc::refused, "the files were edited in the meantime", {}, "Run the command again."};
 }
 
@@ -174,7 +174,7 @@ task<hba_step_reply> run_hba_source_step(node_services node, api::hba_step_reque
     const api::hba_node response{.node = node.host.config.node.name,
                                  .plan = fingerprint_of(survey->own, unchanged)};
     if (request.what == hba_step::check) co_return response;
-    if (request.plan != response.plan) co_return files_changed();
+    if (request.plan != response.plan) co_return edited_meanwhile();
     const auto reloaded = co_await server.reload(hba_query_limit);
     if (!reloaded) co_return reloaded.error();
     auto notices = co_await verify_logins(node, survey->tests, response.node);
@@ -234,7 +234,7 @@ task<hba_step_reply> hba_receiver::check_or_apply(api::hba_step_request request,
     api::hba_node response{node_.host.config.node.name, plan->changes, plan->kept};
     response.plan = fingerprint_of(survey->own, plan->files);
     if (request.what == hba_step::check) co_return response;
-    if (request.plan != response.plan) co_return files_changed();
+    if (request.plan != response.plan) co_return edited_meanwhile();
 
     const auto change = std::make_shared<pending_change>(
         pending_change{source, lock, auth_install(node_.server->instance())});
