@@ -131,7 +131,8 @@ ROWS = 20000
 def test_keys_of_every_kind_use_their_index(lab, counted):
     lab.primary().sql("create type region as enum ('eu'); create domain over_region as region; create domain positive as int check (value > 0);"
                       "create domain over_positive as positive; create type pair as (a positive, b region);"
-                      "create type span as range (subtype = float8)", database="counted")
+                      "create type span as range (subtype = float8); create cast (region as varchar) with inout as implicit;"
+                      "create cast (varchar as region) with inout as implicit", database="counted")
     tables = {f"keyed{number}": each for number, each in enumerate(KEY_TYPES.items())}
     for table, (kind, value) in tables.items():
         lab.primary().sql(f"create table {table} (k {kind} default '{value}', id int, n int) with (autovacuum_enabled = off);"

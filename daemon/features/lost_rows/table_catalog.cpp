@@ -76,7 +76,8 @@ SELECT chain.oid, format('%s.%I', b.typnamespace::regnamespace, b.typname) AS na
   base >= 10000 AND b.typtype <> 'b' AND EXISTS (SELECT FROM pg_cast
     WHERE castsource = 'text'::regtype AND casttarget = base AND castmethod = 'f') AS from_text,
   base >= 10000 AND EXISTS (SELECT FROM pg_cast
-    WHERE castsource = base AND castcontext = 'i') AS implicit_cast
+    WHERE castsource = base AND castcontext = 'i' AND EXISTS (SELECT FROM pg_operator
+      WHERE oprname = '=' AND casttarget IN (oprleft, oprright))) AS implicit_cast
 FROM chain JOIN pg_type b ON b.oid = base WHERE b.typtype <> 'd')";
 
 // Of the column "a" of the table "w". With outdated statistics, a join would begin with all

@@ -14,7 +14,7 @@ struct base_type {
     bool is_built_in = false;
     bool has_safe_input = false;  // reading a value checks no domain's constraints
     bool has_cast_from_text = false;
-    bool has_implicit_cast = false;
+    bool has_implicit_cast = false;  // to a type with its own "=", unlike varchar
     bool is_enum_domain = false;
 };
 
