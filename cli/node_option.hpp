@@ -23,7 +23,7 @@ void on_parsed_for_node(CLI::App* app, command& chosen, std::shared_ptr<Options>
         ->check(CLI::Validator(is_named, ""));
     app->callback([options = std::move(options), node, run, &chosen] {
         chosen = [options, node, run](session& s) {
-            s.node = *node;
+            s.node = s.out.node = *node;
             return run(s, *options);
         };
     });

@@ -14,8 +14,20 @@ const CLI::App* find_command(const CLI::App* root, const std::string& path) {
     return found;
 }
 
+// Lists of commands have only the first line of each description.
+std::string list_row(const std::string& name, const CLI::App* command, std::size_t column) {
+    std::string row = "  " + name + " ";
+    row.resize(std::max(row.size(), column), ' ');
+    const std::string description = command->get_description();
+    return row + description.substr(0, description.find('\n')) + "\n";
+}
+
 class topic_formatter : public CLI::Formatter {
 public:
+    std::string make_subcommand(const CLI::App* command) const override {
+        return list_row(command->get_name(), command, get_column_width());
+    }
+
     std::string make_subcommands(const CLI::App* app, CLI::AppFormatMode mode) const override {
         const CLI::App* const root = app->get_parent();
         if (root == nullptr) return everyday(app) + Formatter::make_subcommands(app, mode);
@@ -35,11 +47,8 @@ public:
 private:
     [[nodiscard]] std::string everyday(const CLI::App* root) const {
         std::string text = "\n" + topics().front().title + ":\n";
-        for (const std::string& path : topics().front().commands) {
-            std::string name = "  " + path + " ";
-            name.resize(std::max(name.size(), get_column_width()), ' ');
-            text += name + find_command(root, path)->get_description() + "\n";
-        }
+        for (const std::string& path : topics().front().commands)
+            text += list_row(path, find_command(root, path), get_column_width());
         return text;
     }
 };

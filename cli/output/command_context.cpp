@@ -77,7 +77,34 @@ void add_instance(std::string& text, const std::string& instance) {
     }
 }
 
+// `before` and `after` surround a quoted command.
+bool names_its_host(std::string_view before, std::string_view after) {
+    const std::size_t end = before.rfind(". ");
+    const std::string_view start = before.substr(end == std::string_view::npos ? 0 : end + 2);
+    return after.starts_with(" there") ||
+           (after.starts_with(" on ") && !after.starts_with(" on this ")) ||
+           start.starts_with("On ") || start.find(" on \"") != std::string_view::npos;
+}
+
 }  // namespace
+
+std::string with_node(std::string_view text, const std::string& node) {
+    std::string completed(text);
+    if (node.empty()) return completed;
+    for (const char* words : {"node status", "node check", "node service", "node rejoin",
+                              "node sync", "standby clone"}) {
+        const std::string opening = std::string("\"replctl ") + words;
+        for (std::size_t at = 0; (at = completed.find(opening, at)) != std::string::npos; ++at) {
+            const std::string_view all = completed;
+            const std::size_t end = all.find('"', at + 1);
+            if (end != std::string_view::npos &&
+                all.substr(at, end - at).find(" --node") == std::string_view::npos &&
+                !names_its_host(all.substr(0, at), all.substr(end + 1)))
+                completed.insert(at + opening.size(), " --node " + as_shell_word(node));
+        }
+    }
+    return completed;
+}
 
 std::string with_config_file(std::string_view text, const std::string& config_file) {
     std::string completed(text);

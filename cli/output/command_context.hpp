@@ -11,4 +11,8 @@ namespace repld::cli {
 // An empty `config_file` changes nothing.
 [[nodiscard]] std::string with_config_file(std::string_view text, const std::string& config_file);
 
+// Adds "--node NODE" to each quoted command that acts on one node and has that option, unless its
+// sentence says where to run it. An empty `node` changes nothing.
+[[nodiscard]] std::string with_node(std::string_view text, const std::string& node);
+
 }  // namespace repld::cli

@@ -43,7 +43,7 @@ void console::print_wrapped(std::string_view text) const {
 }
 
 std::string console::in_context(std::string_view text) const {
-    return with_config_file(text, config_file);
+    return with_config_file(with_node(text, node), config_file);
 }
 
 void console::notice(std::string_view text) const {

@@ -20,12 +20,13 @@ public:
     std::size_t width = 0;  // of the terminal, which tables have to fit; 0: no limit
     // The file that the commands in messages must name with -f; empty: they need none.
     std::string config_file;
+    std::string node;  // the same for --node
 
     // To stdout, as it is.
     void print(std::string_view text) const;
     // Sentences, to the width of the terminal. Like all that goes to stderr, they are in_context().
     void print_wrapped(std::string_view text) const;
-    // The text, with its commands completed for the cluster that was addressed. Never for data.
+    // The text, with its commands completed for the cluster and node addressed. Never for data.
     [[nodiscard]] std::string in_context(std::string_view text) const;
 
     // To stderr, control characters replaced: "NOTICE: ...", "WARNING: ...", or the bare line.

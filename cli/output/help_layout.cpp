@@ -1,6 +1,7 @@
 #include "output/help_layout.hpp"
 
 #include <algorithm>
+#include <cctype>
 
 #include "output/text.hpp"
 
@@ -11,6 +12,12 @@ namespace {
 constexpr std::size_t description_width_least = 30;
 constexpr std::size_t help_indent = 6;
 constexpr std::size_t help_width_least = 20;
+
+std::string_view take_help_line(std::string_view& rest) {
+    const std::string_view line = rest.substr(0, rest.find('\n'));
+    rest.remove_prefix(std::min(line.size() + 1, rest.size()));
+    return line;
+}
 
 // `first` takes the place of the indent on the first line.
 std::string hanging(std::string_view first, std::string_view text, std::size_t indent,
@@ -52,6 +59,15 @@ std::string fit_example(std::string_view line, std::size_t width) {
     return lines;
 }
 
+// Takes the lines from `rest` that continue the sentence of `line`.
+std::string whole_sentence(std::string_view line, std::string_view& rest) {
+    std::string text(line);
+    while (!rest.empty() && std::isalnum(static_cast<unsigned char>(rest.front())) != 0 &&
+           std::isupper(static_cast<unsigned char>(rest.front())) == 0)
+        text.append(" ").append(take_help_line(rest));
+    return text;
+}
+
 }  // namespace
 
 std::string fit_help(std::string_view help, std::size_t width) {
@@ -60,8 +76,7 @@ std::string fit_help(std::string_view help, std::size_t width) {
     std::string fitted;
     bool in_example = false;
     while (!help.empty()) {
-        const std::string_view line = help.substr(0, help.find('\n'));
-        help.remove_prefix(std::min(line.size() + 1, help.size()));
+        const std::string_view line = take_help_line(help);
         in_example = line == "Example:" || (in_example && !line.empty());
         const bool is_entry =
             line.starts_with("  ") && line.size() > help_column && line[help_column - 1] == ' ';
@@ -72,7 +87,7 @@ std::string fit_help(std::string_view help, std::size_t width) {
         else if (is_entry)
             fitted += fit_entry(line, width);
         else
-            fitted += hanging("", line, 2, width);
+            fitted += hanging("", whole_sentence(line, help), 2, width);
     }
     return fitted;
 }

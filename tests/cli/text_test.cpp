@@ -82,3 +82,15 @@ TEST_CASE("printed commands name the units of an instance", "[cli]") {
           R"("journalctl -u repld@shop")");
     CHECK(with_config_file(text, "/etc/repld/repld.yaml") == text);
 }
+
+TEST_CASE("printed commands go to the node that was addressed", "[cli]") {
+    CHECK(with_node(R"(Run "replctl node rejoin --allow rewind" or "replctl standby clone".)",
+                    "n2") == R"(Run "replctl node rejoin --node n2 --allow rewind" or )"
+                             R"("replctl standby clone --node n2".)");
+    for (const char* unchanged :
+         {R"(Run "replctl standby clone" on "n1".)", R"(On "n1", run "replctl node sync".)",
+          R"(Then run "replctl node service --action reload" there.)",
+          R"("replctl node check --node n3")", R"("replctl cluster show")",
+          R"("replctl node sync)"})
+        CHECK(with_node(unchanged, "n2") == unchanged);
+}

@@ -65,9 +65,12 @@ bool is_said(std::string_view sentence, const std::string& said) {
 
 std::string node_section(const api::explain_response& explained, const api::node_explanation& node,
                          bool verbose) {
-    std::vector<std::string> lines = sentences_of(node, verbose);
-    const std::string said = said_about(explained, node.name);
-    std::erase_if(lines, [&](const std::string& line) { return !verbose && is_said(line, said); });
+    std::vector<std::string> lines;
+    std::string said = said_about(explained, node.name);
+    for (const std::string& line : sentences_of(node, verbose)) {
+        if (verbose || !is_said(line, said)) lines.push_back(line);
+        said += line + "\n";
+    }
     if (lines.empty() && !verbose) return {};
     std::string text =
         fmt::format("\n{} (id {})\n{}", printable(node.name), node.id, indented(lines));

@@ -353,7 +353,7 @@ void explain_modes(const cluster_state& state, bool has_leader, explanation_text
             "A switchover to \"{}\" was scheduled by {}; \"replctl cluster status\" shows when.",
             operation->to, state.planned->by));
     if (!state.sync) return;
-    // It matters to an election. While there is a primary, a degraded mode is among the problems.
+    // While there is a primary, a degraded mode is among the problems.
     if (state.sync->slack() == 0)
         lines.add(describe_sole_holder(state), has_leader);
     else
@@ -362,7 +362,7 @@ void explain_modes(const cluster_state& state, bool has_leader, explanation_text
                               "needs {} of them to respond.",
                               state.sync->slack() + 1, quoted_names(state, state.sync->members),
                               state.sync->quorum),
-                  has_leader);
+                  true);
 }
 
 // Null if that node does not answer.
