@@ -46,8 +46,12 @@ const char* flaw_of_step(const standby_facts& f, const standby_step& step) {
     if (f.server == server_state::stopped && !f.has_primary && !f.drained &&
         step.action != step_action::start)
         return "a start needs a primary";
-    if (step.action == step_action::follow &&
-        (f.history != wal_history::shared || f.strayed || f.foreign || f.unverified))
+    if (f.paused_primary == wal_match::awaited && f.points_at_primary &&
+        (step.action == step_action::none || step.action == step_action::follow))
+        return "R34: it streams from a paused primary before their WAL is compared";
+    const bool is_matched = f.paused_primary == wal_match::found && !f.has_primary;
+    const bool is_shared = is_matched || (f.history == wal_history::shared && !f.unverified);
+    if (step.action == step_action::follow && (!is_shared || f.strayed || f.foreign))
         return "R18, R26: it follows with WAL that is not the cluster's";
     const bool repairs = step.action == step_action::rewind || step.action == step_action::clone;
     return repairs && step.hold == step_hold::none ? flaw_of_repair(f, step) : nullptr;
@@ -62,15 +66,28 @@ TEST_CASE("P7 the next step is sound for all inputs") {
         for (std::size_t i = 0; i < standby_flags.size(); ++i)
             f.*standby_flags.at(i) = ((bits >> i) & 1U) != 0;
         if (f.clone_requested && !f.requested) continue;
+        const auto check = [&](int rest) {
+            const standby_step step = decide_next_step(f);
+            causes |= 1U << static_cast<unsigned>(step.cause);
+            if (const char* flaw = flaw_of_step(f, step))
+                FAIL(flaw << ": flags " << bits << ", case " << rest);
+        };
         for (int rest = 0; rest < 7 * 6 * 3 * 3; ++rest) {
             f.server = static_cast<server_state>(rest % 7);
             f.history = static_cast<wal_history>(rest / 7 % 6);
             f.allowed = static_cast<rejoin_policy>(rest / 42 % 3);
             f.link = static_cast<standby_facts::link_state>(rest / 126);
-            const standby_step step = decide_next_step(f);
-            causes |= 1U << static_cast<unsigned>(step.cause);
-            if (const char* flaw = flaw_of_step(f, step))
-                FAIL(flaw << ": flags " << bits << ", case " << rest);
+            check(rest);
+        }
+        // Only a running standby compares its WAL with a paused primary's.
+        f.server = server_state::standby;
+        for (int rest = 0; rest < 2 * 2 * 2 * 3 * 6; ++rest) {
+            f.paused_primary = rest % 2 == 0 ? wal_match::awaited : wal_match::found;
+            f.points_at_primary = rest / 2 % 2 != 0;
+            f.primary_is_silent = rest / 4 % 2 != 0;
+            f.link = static_cast<standby_facts::link_state>(rest / 8 % 3);
+            f.history = static_cast<wal_history>(rest / 24);
+            check(-1 - rest);
         }
     }
     CHECK(causes == (2U << static_cast<unsigned>(step_cause::foreign)) - 1);
