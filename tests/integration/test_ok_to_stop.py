@@ -44,6 +44,7 @@ def test_no_second_host_while_the_witness_reboots(pair):
     for host in (primary, standby):
         assert reasons(host) == {("no_majority", None), ("away", "w")}
         assert host.replctl("node", "drain", host.name, check=False).code == 2
+    wait_for(lambda: not all(node["reachable"] for node in lab.glance(standby)["nodes"]), 20, "the absence counts as planned")
     doctor = standby.replctl("doctor", form="json", check=False)
     assert doctor.code == 25 and [each["check"] for each in doctor.json["findings"] if each["verdict"] == "problem"] == ["voters"]
     assert ask(standby, "--wait", "2s").code == 2
