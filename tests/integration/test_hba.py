@@ -82,7 +82,7 @@ def test_a_rule_reaches_every_data_node_from_any_of_them(lab):
     assert admitting(lab) == ["n1", "n2", "n3"]
     assert all(content == before["n3", name] for (_, name), content in files(lab).items())
     assert lab["w"].replctl("cluster", "diff", form="json").json["differences"] == []
-    wait_for(lambda: "@n3" in lab["w"].replctl("cluster", "event", "--event", "hba_applied").out, 30, "the event names the operator")
+    wait_for(lambda: "@n3" in lab["n1"].replctl("cluster", "event", "--event", "hba_applied").out, 30, "the event names the operator")
     again = hba(source)
     assert again.code == 0 and not again.json["changed"], again
 
