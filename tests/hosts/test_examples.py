@@ -23,8 +23,9 @@ def trio(shop):
     return shop
 
 
-def join_n3(trio):
-    trio.n3.run(f"replctl node join {trio.n1.ip}:7432")
+def join_again(trio, host):
+    trio.type("replctl cluster token")
+    trio.type(f"replctl {'witness' if host is trio.w else 'node'} join {trio.n1.ip}:7432 --token-file - <<< TOKEN", on=host.name)
     trio.wait_healthy()
 
 
@@ -77,6 +78,15 @@ def test_restarts(trio):
         before = query(host, "select pg_postmaster_start_time()")
         trio.type(block, on=host.name)
         assert query(host, "select pg_postmaster_start_time()") > before
+
+
+def test_patching(trio):
+    ask_and_upgrade = example("maintenance.md#patch-all-hosts").removesuffix(" && reboot\n")
+    for host in (trio.w, trio.n3, trio.n2, trio.n1):
+        trio.type(ask_and_upgrade, on=host.name)
+        host.reboot()
+    trio.wait_healthy()
+    every_node_has_every_order(trio)
 
 
 def test_a_bug_report_has_no_password(trio):
@@ -155,9 +165,9 @@ def test_removal(trio):
     for command in (leave, unregister):
         trio.type(command)
         wait_for(lambda: query(trio.n1, "select count(*) from pg_stat_replication") == "1", "n3 has left")
-        join_n3(trio)
+        join_again(trio, trio.n3)
     trio.type(witness)
-    trio.w.run(f"replctl witness join {trio.n1.ip}:7432")
+    join_again(trio, trio.w)
 
 
 def test_a_replaced_host(trio):
