@@ -162,7 +162,8 @@ def test_a_partition_that_clients_do_not_share(lab):
         for other in ("n2", "w"):
             lab.network.cut_pair("n1", other)
         wait_for(lambda: reached(through(WRITES), drivers.INSERT) == new.address, 60, "a failover")
-        wait_for(lambda: is_closed(direct) and is_closed(pooled), 30, "the sessions on the former primary are closed")
+        wait_for(lambda: is_closed(direct), 30, "the session on the former primary is closed")
+        wait_for(lambda: is_closed(pooled), 30, "the session on its PgBouncer is closed")
         wait_for(lambda: http.ask(old, "/replica").code == 200, 60, "the former primary is up again, read-only")
         for string in (through(WRITES), through(POOLERS), printed["writes"]["libpq"], printed["pooled"]["libpq"]):
             assert {reached(string, drivers.INSERT) for _ in range(4)} == {new.address}, string

@@ -33,10 +33,14 @@ def test_a_backup_whose_wal_has_expired(new_lab):
     lab = new_lab().build(data=1, witness=False, options={"postgres": {"wal_keep_size": "0"}})
     primary, backup = lab["n1"], os.path.join(lab["n1"].dir, "backup")
     primary.pg("pg_basebackup", "-d", primary.local_dsn, "-D", backup, "-c", "fast")
-    for number in range(4):
-        primary.sql(f"create table t{number} ()")
+    needed = primary.value("select pg_walfile_name(pg_current_wal_insert_lsn() + 1)")
+
+    def is_recycled():
+        primary.sql("create table churn (); drop table churn")
         primary.switch_wal()
         primary.sql("checkpoint", deadline=30)
+        return not os.path.exists(os.path.join(primary.data, "pg_wal", needed))
+    wait_for(is_recycled, 120, "the WAL after the backup is gone")
     host = with_clone_command(lab, f"cp -a {backup}/. %d")
     follow_hint(lab, host, join(lab, host))
 
