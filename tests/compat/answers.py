@@ -119,7 +119,7 @@ def options_of(help_text):
     """Each spelling of an option, and whether it takes a value."""
     found = {}
     for line in help_text.splitlines():
-        match = re.match(r"  ((?:-\w|--[\w-]+)(?:,(?:-\w|--[\w-]+))*)( [A-Z]\S*)?(?: |$)", line)
+        match = re.match(r"  ((?:-\w|--[\w-]+)(?:,(?:-\w|--[\w-]+))*)( (?!Needs:|Excludes:)[A-Z]\S*)?(?: |$)", line)
         for name in match[1].split(",") if match else []:
             found[name] = bool(match[2])
     return found
