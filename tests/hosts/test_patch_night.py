@@ -68,9 +68,9 @@ class Pgbench(threading.Thread):
             assert stored.get(int(log.name.split(".")[1]), 0) >= len(lines), f"commits of {log.name} were lost"
             times += [int(line[4]) + int(line[5]) / 1e6 for line in lines]
         times.sort()
-        pause, moment = max((b - a, a) for a, b in zip(times, times[1:]))
-        print(f"pgbench: {len(times) - 1} commits; the longest pause was {pause:.2f} s, at {time.ctime(moment)}")
-        assert pause <= PAUSE_MAX
+        longest = sorted(((b - a, time.ctime(a)) for a, b in zip(times, times[1:])), reverse=True)[:4]
+        print(f"pgbench: {len(times) - 1} commits; the longest pauses: {longest}")
+        assert longest[0][0] <= PAUSE_MAX
 
 
 class SlowSessions(contextlib.ExitStack):
@@ -145,26 +145,36 @@ def test_a_pair_and_then_a_trio(new_cluster, tmp_path):
                     assert sql(host, """select current_setting('work_mem'), current_setting('log_lock_waits'), count(*)
                         from pg_hba_file_rules where address = '10.1.0.0'""") == [("8MB", "on", 1)], host
                 reboot_all(control, cluster, sessions)
+            print(n1.run("replctl cluster event --event commits_resumed").stdout)
             pgbench.check(cluster.primary())
         finally:
             pgbench.stopped.set()
     n1.run("replctl doctor")
 
 
-def test_the_playbook_stops_while_the_witness_is_away(new_cluster, tmp_path):
+def test_the_playbook_stops_at_a_missing_witness_and_a_failed_upgrade(new_cluster, tmp_path):
     cluster = new_cluster().install()
     in_parallel(cluster.data, lambda host: host.run("apt-get install python3"))
     began, rebooted = time.monotonic(), []
     cluster.w.power_off()
     assert cluster.n2.run("replctl doctor", check=False).returncode == 25
-    output = ControlHost(tmp_path, cluster.hosts).play("reboot.yml", "inventory.ini", "--limit", "repld_data", "-e", "repld_wait=2s",
-                                                       before_reboot=rebooted.append, succeeds=False)
-    assert not rebooted and '"rc": 2' in output
+    control = ControlHost(tmp_path, cluster.hosts)
+
+    def play(*options, succeeds):
+        return control.play("reboot.yml", "inventory.ini", *options, before_reboot=rebooted.append, succeeds=succeeds)
+    assert '"rc": 2' in play("--limit", "repld_data", "-e", "repld_wait=2s", succeeds=False)
     cluster.w.boot()
-    cluster.n2.run("replctl node ok-to-stop --wait 2min; systemctl restart repld")
-    assert cluster.w.run("replctl node ok-to-stop", check=False).returncode == 2
-    cluster.n2.reboot()
+
+    cluster.n2.run("ln -s /bin/false /usr/local/bin/apt-get")
+    play("--limit", "repld_data", "-e", "repld_upgrade=true", succeeds=False)
+    assert not rebooted
+    cluster.w.run("replctl node ok-to-stop --dry-run")
+    cluster.n2.run("rm /usr/local/bin/apt-get")
+    play("--limit", "n2", "-e", "repld_upgrade=true", succeeds=True)
+    assert rebooted == [cluster.n2]
+
+    # A reservation outlasts an upgrade of repld.
     cluster.w.run("replctl node ok-to-stop --wait 2min; systemctl restart repld-witness")
-    wait_for(lambda: '"reserved"' in cluster.n2.run("replctl node ok-to-stop --format json", check=False).stdout, "the witness's turn")
+    wait_for(lambda: '"reserved"' in cluster.n2.run("replctl node ok-to-stop --dry-run --format json", check=False).stdout, "the witness's turn")
     outcome = cluster.outcome_since(began)
     assert (outcome.lost, outcome.primaries) == (0, ["n1"])
