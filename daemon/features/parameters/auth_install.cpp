@@ -33,7 +33,8 @@ SELECT coalesce(string_agg(format('%s, line %s: missing entry at end of line',
 FROM pg_read_file(current_setting('ident_file'), 0, 1048576, true) content,
   regexp_split_to_table(regexp_replace(content, '\\\r?\n', '', 'g'), '\n')
     WITH ORDINALITY AS lines (line, number)
-WHERE regexp_replace(regexp_replace(line, '"[^"]*"', 'x', 'g'), '#.*', '') ~ '^\s*\S+(\s+\S+)?\s*$')";
+WHERE regexp_replace(regexp_replace(line, '"[^"]*"', 'x', 'g'), '#.*', '')
+  ~ '^\s*\S+(\s+\S+)?\s*$')";
 
 }  // namespace
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/previous_release.hpp"
 #include "features/parameters/diff.hpp"
 #include "features/parameters/hba_step.hpp"
 #include "node/commands/table.hpp"
@@ -53,10 +54,11 @@ private:
         return node_.peers.call(t.id, request);
     }
 
-    static error failure_on(const target& t, errc code, const hba_step_reply& reply) {
+    [[nodiscard]] error failure_on(const target& t, errc code, const hba_step_reply& reply) const {
         const error& cause = reply.error();
-        // [previous release]
-        if (cause.message.starts_with("unknown or forbidden request"))
+        // [previous release] It does not know the request.
+        if (const node_status* const status = node_.peers.status(t.id);
+            status != nullptr && status->program_version.starts_with(previous_release::name))
             return {code,
                     fmt::format(R"(node "{}" runs an older repld)", t.shown.node),
                     {},

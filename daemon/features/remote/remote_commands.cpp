@@ -4,6 +4,7 @@
 
 #include "api/names.hpp"
 #include "api/remote.hpp"
+#include "core/previous_release.hpp"
 #include "features/remote/remote_policy.hpp"
 #include "node/commands/dispatch.hpp"
 
@@ -59,6 +60,13 @@ task<remote_reply> send_to_node(const remote_context& ctx, api::remote_request r
     if (!linked())
         co_return error{errc::unreachable, fmt::format(R"(node "{}" is unreachable)", name),
                         "Nothing was changed.", R"(See "replctl cluster show".)"};
+    // [previous release] It does not know the request.
+    if (const node_status* const status = ctx.node.peers.status(id);
+        status != nullptr && status->program_version.starts_with(previous_release::name))
+        co_return error{errc::refused,
+                        fmt::format(R"(node "{}" runs an older repld, without --node)", name),
+                        {},
+                        "Upgrade it, or run the command there."};
     const api::relayed_request relayed{request.wrapped, request.arguments, call.by};
     const duration limit = request.limit ? duration(*request.limit) : remote_limit_max;
     remote_reply reply = co_await ctx.node.peers.call(id, relayed, limit, call.progress);
@@ -66,12 +74,6 @@ task<remote_reply> send_to_node(const remote_context& ctx, api::remote_request r
         co_return no_answer_from(
             name, reply.error(),
             describe_remote_change(request.wrapped, request.arguments).has_value());
-    // [previous release]
-    if (!reply && reply.error().message.starts_with("unknown or forbidden request"))
-        co_return error{errc::refused,
-                        fmt::format(R"(node "{}" runs an older repld, without --node)", name),
-                        {},
-                        "Upgrade it, or run the command there."};
     co_return api::decode_reply<api::no_fields>(name_node_in_reply(reply.received, name));
 }
 

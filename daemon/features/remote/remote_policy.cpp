@@ -42,11 +42,10 @@ std::string option_for(std::string key) {
 }
 
 // Such a command acts on the node where it is typed, so advice has to say where that is.
-bool acts_where_typed(std::string_view quoted) {
+bool acts_where_typed(std::string_view words) {
     constexpr auto beginnings = std::to_array<std::string_view>(
-        {"\"replctl node ", "\"replctl daemon ", "\"replctl standby clone",
-         "\"replctl standby follow", "\"replctl standby replay"});
-    return std::ranges::any_of(beginnings, [&](auto each) { return quoted.starts_with(each); });
+        {"node ", "daemon ", "standby clone", "standby follow", "standby replay"});
+    return std::ranges::any_of(beginnings, [&](auto each) { return words.starts_with(each); });
 }
 
 std::string name_node(std::string text, const std::string& node) {
@@ -55,9 +54,10 @@ std::string name_node(std::string text, const std::string& node) {
         for (auto at = text.find(phrase); at != std::string::npos;
              at = text.find(phrase, at + quoted.size()))
             text.replace(at, phrase.size(), (phrase.front() == 'T' ? "Node " : "node ") + quoted);
-    for (auto at = text.find("\"replctl "); at != std::string::npos;
-         at = text.find("\"replctl ", at + 1)) {
-        const auto end = text.find('"', at + 1);
+    constexpr std::string_view opening = "\"replctl ";
+    for (auto at = text.find(opening); at != std::string::npos; at = text.find(opening, at)) {
+        at += opening.size();
+        const auto end = text.find('"', at);
         // After a space, the quote opens the value of an option.
         if (end == std::string::npos || text[end - 1] == ' ') continue;
         const std::string_view command = std::string_view(text).substr(at, end - at);

@@ -502,9 +502,13 @@ task<rejoin_reply> run_rejoin(const rejoin_context& ctx, rejoin_command command,
 
 task<rejoin_reply> rejoin_node(const rejoin_context& ctx, const api::rejoin_request& request,
                                const request_context& call) {
+    if (const member* sender = ctx.cluster.find(call.from);
+        sender != nullptr && sender->role != node_role::data)
+        co_return error{errc::refused, "a witness cannot rejoin another node"};
     // Another member asks only after a restore, and repeats that until this node follows.
     const rejoin_now order{.automatic = call.from != 0};
-    return run_rejoin(ctx, {api::rejoin_request::command.name, "rejoin", order}, request, call);
+    const rejoin_command command{api::rejoin_request::command.name, "rejoin", order};
+    co_return co_await run_rejoin(ctx, command, request, call);
 }
 
 // R21, R27: the choice would have no effect, whichever standbys are available.
