@@ -93,6 +93,15 @@ def test_the_manuals_example(lab):
     assert not missing_lines(shown, lab["n1"].replctl(*command.split()[2:]).out)
 
 
+def test_a_rule_is_added_to_a_long_file(lab):
+    rules = b"".join(b"host db%d user%d 10.%d.%d.0/24 md5\n" % (i, i, i // 250, i % 250) for i in range(2000))
+    for host in lab.data_hosts():
+        prepend(host, rules)
+    prepend(lab["n1"], APP)
+    done = hba(lab["n1"])
+    assert done.code == 0 and admitting(lab) == ["n1", "n2", "n3"], done
+
+
 def test_a_rule_is_removed_only_with_consent(lab):
     prepend(lab["n2"], APP)
     lab["n2"].sql("select pg_reload_conf()")

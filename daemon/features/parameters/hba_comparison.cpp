@@ -259,14 +259,17 @@ hba_match match_address(const api::hba_rule& rule, const hba_client& client) {
 
 hba_match match_rule(const api::hba_rule& rule, const hba_client& client, transport by) {
     if (rule.type.empty()) return hba_match::maybe;
-    if (std::ranges::count(transports_of(rule.type), by) == 0) return hba_match::no;
     const auto best = [&client](const std::vector<std::string>& names, const auto& match) {
         hba_match found = hba_match::no;
         for (const std::string& name : names) found = std::max(found, match(name, client));
         return found;
     };
-    return std::min({best(rule.databases, match_database), best(rule.users, match_user),
-                     match_address(rule, client)});
+    // Most rules of a long file end here, before their address is parsed.
+    const hba_match by_name =
+        std::min(best(rule.users, match_user), best(rule.databases, match_database));
+    if (by_name == hba_match::no || std::ranges::count(transports_of(rule.type), by) == 0)
+        return hba_match::no;
+    return std::min(by_name, match_address(rule, client));
 }
 
 login_prediction predict_by(const std::vector<api::hba_rule>& rules, const hba_client& client,

@@ -25,6 +25,7 @@ namespace {
 using hba_step = api::hba_step_request::step;
 
 constexpr duration hba_query_limit = std::chrono::seconds(10);
+constexpr duration hba_plan_limit = std::chrono::seconds(30);
 // For a source that stays connected but never commits.
 constexpr duration hba_commit_patience = std::chrono::minutes(5);
 
@@ -169,7 +170,7 @@ task<hba_step_reply> run_hba_source_step(node_services node, api::hba_step_reque
                         "Fix them before PostgreSQL is restarted."};
     const file_texts unchanged;
     const auto admitted =
-        co_await node.host.disk.run(async::job(check_lockout, *survey, unchanged), hba_query_limit);
+        co_await node.host.disk.run(async::job(check_lockout, *survey, unchanged), hba_plan_limit);
     if (!admitted) co_return admitted.error();
     const api::hba_node response{.node = node.host.config.node.name,
                                  .plan = fingerprint_of(survey->own, unchanged)};
@@ -229,7 +230,7 @@ task<hba_step_reply> hba_receiver::check_or_apply(api::hba_step_request request,
     if (!theirs) co_return theirs.error();
     const std::string role = node_.host.conninfo.remote_role();
     const auto plan =
-        co_await node_.host.disk.run(async::job(plan_hba, *theirs, *survey, role), hba_query_limit);
+        co_await node_.host.disk.run(async::job(plan_hba, *theirs, *survey, role), hba_plan_limit);
     if (!plan) co_return plan.error();
     api::hba_node response{node_.host.config.node.name, plan->changes, plan->kept};
     response.plan = fingerprint_of(survey->own, plan->files);
@@ -250,7 +251,7 @@ task<hba_step_reply> hba_receiver::check_or_apply(api::hba_step_request request,
     if (auto now = co_await read_own_side(node_); now && !plan->files.empty()) {
         survey->own = std::move(*now);
         const auto left = co_await node_.host.disk.run(async::job(plan_hba, *theirs, *survey, role),
-                                                       hba_query_limit);
+                                                       hba_plan_limit);
         if (left) mark_remaining_rules(response.changes, *left);
     }
     pending_ = change;
