@@ -204,7 +204,7 @@ def test_a_member_from_a_snapshot_gets_the_key_with_a_token(build):
     os.unlink(os.path.join(w.dir, "state", "secrets.json"))
     lab.start_daemon(w)
     assert lab.join(w, n1, token=False, check=False).code == 2
-    assert not lab.show(n1)["nodes"][2]["reachable"]
+    wait_for(lambda: not lab.show(n1)["nodes"][2]["reachable"], 30, "w gets no link")
     lab.join(w, n1)
     lab.wait_healthy(60)
 
