@@ -63,9 +63,9 @@ std::optional<cluster_continued> read_notice(const durable_state& own, const net
 
 error retired_key_refusal() {
     return {errc::refused, "the cluster key of this connection has been retired",
-            "The cluster has replaced its key, as it does when a member is removed.",
-            "To add that host again, join it with a token from \"replctl cluster token\". "
-            "Otherwise stop repld there."};
+            "The cluster has replaced its key. A host with the old one has to join again, with a "
+            "token from \"replctl cluster token\".",
+            "If that host was removed for good, stop repld there."};
 }
 
 error retired_key_refusal(const durable_state& own, const net::hello& caller) {
