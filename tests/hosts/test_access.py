@@ -61,7 +61,7 @@ def test_dormant_rules_are_activated_only_on_request(n1):
 
 
 def test_a_public_subnet_is_admitted_only_on_request(n1):
-    n1.run(SECOND_ADDRESS.format(11))
+    n1.run(f"{SECOND_ADDRESS.format(11)}; sed -i /trust$/d {HBA}")
     assert "--allow" in n1.run("replctl setup --address 192.0.2.11").stdout
     run_setup(n1, "--allow 192.0.2.12/32")
     assert {line.split()[3] for line in n1.read(HBA).splitlines() if " repld " in line} == {"192.0.2.11/32", "192.0.2.12/32"}
