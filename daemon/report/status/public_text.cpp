@@ -15,6 +15,8 @@ constexpr std::string_view private_text_introductions[] = {
     // Output of any program.
     "its output was:",
     "last line of output:",
+    "could not parse the list of backups",
+    "could not read the backup repository",
     // The server's log has its commands and their output, and pg_rewind runs restore_command.
     "the server log ends with:",
     "postgresql reported:",
