@@ -93,8 +93,9 @@ def _shrink(meter, lab, query):
         return
     standby.power_off()
     lab["w"].power_off()
-    wait_for(lambda: not lab.show(primary)["leader"] and not lab.primaries([primary]), 60, "the primary is fenced")
-    meter.command(primary, "cluster force-quorum --lost n2 --lost w --yes", query)
+    force = "cluster force-quorum --lost n2 --lost w"
+    wait_for(lambda: primary.value("select pg_is_in_recovery()") and primary.replctl(*force.split(), "--dry-run"), 60, "the primary is fenced")
+    meter.command(primary, f"{force} --yes", query)
 
 
 def measure(meter, sizes):

@@ -138,7 +138,7 @@ def test_keys_of_every_kind_use_their_index(lab, counted):
         lab.primary().sql(f"create table {table} (k {kind} default '{value}', id int, n int) with (autovacuum_enabled = off);"
                           f"insert into {table} (id) select generate_series(1, {ROWS}); alter table {table} add primary key (k, id);"
                           f"analyze {table}", database="counted", deadline=60)
-    lab.primary().sql("create table labelled (k region primary key); create table numbered (k int, id serial, primary key (k, id))",
+    lab.primary().sql("create table labelled (k region primary key, n int); create table numbered (k int, id serial, primary key (k, id))",
                       database="counted")
     loss = Loss(lab, PATIENCE)
     for table in tables:
@@ -148,7 +148,7 @@ def test_keys_of_every_kind_use_their_index(lab, counted):
         loss.old.sql(statement, database="counted")
     loss.fail_over()
     loss.rejoin()
-    loss.new.sql("insert into labelled values ('eu'); insert into numbered values (2, 2)", database="counted")
+    loss.new.sql("insert into labelled values ('eu', 1); insert into numbered values (2, 2)", database="counted")
     script = loss.script()
     assert re.findall(r"-- (?:WARNING|CONFLICT): .* (\w+) now", script) == ["key", "id"] and "WARNING" not in script.split("\\.")[0]
     assert loss.apply(script).err.count("skipped group") == 1, "the label that was lost"
