@@ -54,8 +54,10 @@ def server_of(session):
 
 
 def reached(string, statement="select host(inet_server_addr())"):
-    with contextlib.closing(Connection(string, 10)) as session:
-        return session.execute(statement)[0][0]
+    """libpq applies connect_timeout only if it may block."""
+    with contextlib.closing(psycopg2.connect(f"connect_timeout=10 {string}")) as session, session, session.cursor() as cursor:
+        cursor.execute(statement)
+        return cursor.fetchone()[0]
 
 
 def is_closed(session):

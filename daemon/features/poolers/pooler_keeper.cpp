@@ -346,15 +346,16 @@ task<void> pooler_keeper::check_without_leader() {
     if (works || !target || leader()) co_return;
     for (pooler& each : poolers_) {
         auto stranded = co_await each.databases_routed_to(*target);
-        // Repeated for the clients that have arrived since, but reported once.
-        std::string reason = shut_ ? "" : "this node has lost contact with the primary";
+        // Only once: libpq tries the next host after a login that times out, but not after an
+        // error.
+        std::erase_if(stranded, [](const postgres::pooled_database& one) { return one.paused; });
+        std::string reason = "this node has lost contact with the primary";
         co_await drop_stranded(each, std::move(stranded), std::move(reason));
     }
     shut_ = record_.has_value();
     until_ = platform::boot_now() + held_at_most;
 }
 
-// An empty `reason` records no event.
 task<void> pooler_keeper::drop_stranded(pooler& which,
                                         std::vector<postgres::pooled_database> stranded,
                                         std::string reason) {
@@ -376,7 +377,6 @@ task<void> pooler_keeper::drop_stranded(pooler& which,
     keep(std::move(record));
     announced_ = true;
     const auto done = co_await which.drop_clients(dropped.names);
-    if (reason.empty()) co_return;
     const std::string clients =
         fmt::format("the clients of {} in {}", fmt::join(dropped.names, ", "), which.name());
     if (done)
