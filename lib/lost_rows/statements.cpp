@@ -88,7 +88,13 @@ std::string insert_sql(const api::lost_table& table, const planned_row& planned)
 std::string sql_literal(const std::optional<api::db_text>& value, bool sql_ascii) {
     if (!value) return "NULL";
     std::string text;
+    const auto is_plain = [](char c) { return c >= ' ' && c <= '~' && c != '\'' && c != '\\'; };
     for (std::string_view rest = value->bytes; !rest.empty();) {
+        const std::string_view plain(rest.begin(),
+                                     std::find_if_not(rest.begin(), rest.end(), is_plain));
+        text += plain;
+        rest.remove_prefix(plain.size());
+        if (rest.empty()) break;
         std::size_t length = first_character(rest).value_or(utf8_character()).bytes;
         const auto control = control_character(rest);
         if (rest[0] == '\n') {
