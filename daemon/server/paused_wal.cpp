@@ -31,7 +31,7 @@ result<postgres::wal_fingerprint> later_record(const std::filesystem::path& data
         if (end->timeline != flushed.timeline) return error{errc::refused, "another timeline"};
         flushed = *end;
     }
-    const auto last = postgres::last_record_up_to(data, flushed);
+    auto last = postgres::last_record_up_to(data, flushed);
     if (!last || !known || known->timeline != last->timeline) return last;
     const auto lacks = postgres::lacks_record(data, *known);
     if (!lacks) return lacks.error();

@@ -22,8 +22,9 @@ api::damage_entry tail_entry(const node_services& node, wal_position fork, api::
     facts.name = node.host.config.node.name;
     facts.synchronous =
         facts.synchronous && was_left_synchronously(*node.cluster.state(), fork.timeline);
+    std::string subject = fmt::format("{}/{}-{:X}", facts.node, fork.timeline, fork.end.value);
     return {.kind = api::damage_kind::tail,
-            .subject = fmt::format("{}/{}-{:X}", facts.node, fork.timeline, fork.end.value),
+            .subject = std::move(subject),
             .timeline = fork.timeline,
             .tail = std::move(facts)};
 }

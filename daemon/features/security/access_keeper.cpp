@@ -88,6 +88,7 @@ task<std::vector<std::string>> hosts_to_disconnect(std::vector<api::secret_holde
     std::vector<std::string> ours;
     if (removed.empty()) co_return theirs;
     for (const api::secret_holder& holder : removed) theirs.push_back(holder.address);
+    ours.reserve(members.size());
     for (const member& m : members) ours.push_back(m.address);
     const auto unwanted = co_await numeric_hosts(std::move(theirs));
     const auto wanted = co_await numeric_hosts(std::move(ours));

@@ -337,6 +337,7 @@ task<result<std::vector<node_id>>> change_password(const secret_context& c,
     step.disconnect = std::move(change.disconnect);
     const auto failed = co_await take_step_on(c, change.nodes, step);
     std::vector<node_id> late;
+    late.reserve(failed.size());
     for (const auto& [id, why] : failed) late.push_back(id);
     co_return late;
 }

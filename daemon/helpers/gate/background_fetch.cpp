@@ -252,7 +252,7 @@ void ask_for_promotion() {
     const auto any_runs = [&] { return runs(fetch_kind::segment) || runs(fetch_kind::history); };
     if (!any_runs()) return;
     const fs::path question = fs::path(postgres::gate_spool) / question_name;
-    std::ofstream{question};
+    std::ofstream(question).close();
     const boot_time deadline = platform::boot_now() + question_limit;
     while (fs::exists(question) && any_runs() && platform::boot_now() < deadline)
         std::this_thread::sleep_for(2ms);
