@@ -3,7 +3,7 @@
 
 #include <chrono>
 #include <memory>
-#include <thread>
+#include <utility>
 
 #include "api/reservation.hpp"
 #include "commands/commands.hpp"
@@ -62,7 +62,8 @@ exit_code run_ok_to_stop(session& s, ok_to_stop_options options) {
         if (awaited.empty() || std::chrono::steady_clock::now() >= deadline)
             return show_stop_answer(s, answer);
         if (std::exchange(shown, awaited) != awaited) s.out.remark("waiting: " + awaited);
-        std::this_thread::sleep_for(follow_interval);
+        // Only for the pause: while it asks, Ctrl-C must end the process before a yes arrives.
+        if (interruption().comes_within(follow_interval)) return show_stop_answer(s, answer);
     }
 }
 
