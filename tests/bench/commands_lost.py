@@ -71,7 +71,7 @@ def measure(meter, sizes):
                 statements, queries, plain = shape(lab.primary(), meter.size)
                 loss, floor, seconds, peak = _lose(meter, lab, statements, queries)
                 reading = "`psql` reads the rows", floor
-                meter.record(f"lost {label}: saving", reading[0], max(0.001, seconds - start), floor, daemon=peak)
+                meter.record(f"lost {label}: saving", reading[0], max(0.01, seconds - start), floor, daemon=peak)
                 meter.command(loss.new, "cluster lost --format json", reading, f"lost {label}: `cluster lost --format json`", reads=True)
                 script = meter.command(loss.new, "cluster lost --sql", reading, f"lost {label}: `cluster lost --sql`", reads=True)
                 if script:
