@@ -238,9 +238,10 @@ line_list dissolve_steps(const node_services& ctx) {
             "keep the standbys streaming, with the password in \"{}\" in their data directory",
             postgres::standby_passfile),
         "drop the copies of replication slots, and repld's database with its event history",
-        "set synchronous_commit back to off for the subscriptions where repld has raised it",
+        "set synchronous_commit back to off for the subscriptions where repld has raised it"};
+    steps.emplace_back(
         "WARNING: the standbys' slots are no longer limited by slot_retention; a standby that "
-        "stays down fills the primary's disk unless max_slot_wal_keep_size is set"};
+        "stays down fills the primary's disk unless max_slot_wal_keep_size is set");
     if (const cluster_state& state = *ctx.cluster.state();
         required_standbys(state) > 0 || blocks_commits(state))
         steps.emplace_back(

@@ -61,7 +61,7 @@ task<std::set<std::string>> unaccepted_by_standbys(const node_services& node,
 
 }  // namespace
 
-task<std::set<std::string>> find_unlogged_rows(node_services node) {
+task<std::set<std::string>> find_unlogged_rows(const node_services& node) {
     std::set<std::string> found;
     const std::vector<std::string> accepted = node.host.config.postgres->accept_differences;
     if (postgres::accepts_unlogged_loss(accepted)) co_return found;

@@ -13,7 +13,7 @@ namespace repld {
 
 // The databases that have such rows on the running primary. What cannot be checked counts as rows.
 // A loss is accepted by this node's repld.yaml, or by that of every other data node.
-task<std::set<std::string>> find_unlogged_rows(node_services node);
+task<std::set<std::string>> find_unlogged_rows(const node_services& node);
 
 // The same for the last primary while it is down, by its files and its own repld.yaml alone.
 class unlogged_at_rest {

@@ -295,7 +295,7 @@ void subscription_keeper::report_lag() {
     node_.events.health.set("subscription lag", std::move(found));
 }
 
-task<std::vector<std::string>> restore_subscriptions(node_services node) {
+task<std::vector<std::string>> restore_subscriptions(const node_services& node) {
     std::vector<std::string> left;
     const auto note_failure = [&left](const std::string& where, const error& why) {
         left.push_back(fmt::format("synchronous_commit = on for the subscriptions in {} of {}: {}",

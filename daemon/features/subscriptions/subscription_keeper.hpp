@@ -42,6 +42,6 @@ private:
 };
 
 // For a primary that repld is taken off. Returns a line for each database that is left changed.
-task<std::vector<std::string>> restore_subscriptions(node_services node);
+task<std::vector<std::string>> restore_subscriptions(const node_services& node);
 
 }  // namespace repld
