@@ -136,7 +136,7 @@ class Manual(unittest.TestCase):
                  *sorted(REPOSITORY.glob("systemd/*.md")), *sorted(REPOSITORY.glob("docker/*.md"))]
         for path in pages:
             text = path.read_text(encoding="utf-8")
-            for line in re.findall(r"\breplctl ([a-z][^`#\n\")]*)", text):
+            for line in re.findall(r"\breplctl ([a-z][^`#|\n\")]*)", text):
                 words = line.split()
                 name = tuple(words[:1] if (words[0],) in commands and not commands_in(commands[words[0],])
                              else words[:2])
