@@ -23,7 +23,6 @@ constexpr std::array guesses{
           R"(To replace a running primary, run "replctl standby switchover --to NAME". )"
           R"(If the primary is lost and no standby has taken over, "replctl cluster )"
           R"(explain" says why, and what to run.)"},
-    guess{"reinit", R"(To clone a standby again, run "replctl standby clone" on it.)"},
     guess{"history", R"(To list the failovers and other events, run "replctl cluster event".)"},
     guess{"help", R"(Run "replctl --help".)"},
 };

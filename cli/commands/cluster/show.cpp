@@ -223,6 +223,7 @@ std::string diagnostic_text(const diagnostic& found, colours use) {
 // Its text as a sentence, without the leading 'node "n1": '.
 std::string as_consequence(const diagnostic& effect) {
     const std::string subject = fmt::format("node \"{}\": ", effect.node.value_or(""));
+    // display only
     std::string text = effect.text.substr(effect.text.starts_with(subject) ? subject.size() : 0);
     if (!text.empty())
         text.front() = static_cast<char>(std::toupper(static_cast<unsigned char>(text.front())));
