@@ -517,8 +517,8 @@ private:
                                                      : api::report_status::partial;
         if (!outcome) report_.failure = {postgres::words_of(outcome.error())};
         report_.seconds = std::chrono::duration<double>(platform::boot_now() - begun_).count();
-        const auto written = co_await worker_.run(async::job(write_report, directory_, report_),
-                                                  postgres::file_limit);
+        const auto written =
+            co_await worker_.run(async::job(write_report, directory_, report_), report_write_limit);
         if (!written)
             co_return services_.events.record(
                 {severity::error, "lost_rows",

@@ -40,6 +40,31 @@ bool is_too_large(const std::optional<api::row_version>& version) {
     return version && version->text.bytes.size() < version->size;
 }
 
+struct row_lines {
+    std::string text{};
+    std::size_t count = 0;
+};
+
+// As many of the first rows as fit.
+std::shared_ptr<row_lines> encode_rows(const std::shared_ptr<std::vector<api::lost_row>>& rows,
+                                       std::uint64_t room) {
+    auto lines = std::make_shared<row_lines>();
+    for (const api::lost_row& row : *rows) {
+        std::string line = api::encode(row).dump() + '\n';
+        if (lines->text.size() + line.size() > room) break;
+        if (lines->count++ == 0)
+            lines->text = std::move(line);
+        else
+            lines->text += line;
+    }
+    return lines;
+}
+
+result<void> write_lines(const std::filesystem::path& directory, const std::string& id,
+                         std::uint64_t offset, const std::shared_ptr<row_lines>& lines) {
+    return write_rows(directory, id, offset, lines->text);
+}
+
 bool is_data_error(const error& e) {
     return postgres::sqlstate_of(e).starts_with("22");
 }
@@ -276,26 +301,16 @@ task<void> row_collector::save(std::vector<api::lost_row> rows, std::vector<pend
     }
     // Encoded off the event loop: one row may be as large as the whole report.
     const auto made = std::make_shared<std::vector<api::lost_row>>(std::move(rows));
-    using rows_and_bytes = std::pair<std::size_t, std::uint64_t>;
-    std::function<result<rows_and_bytes>()> write =
-        [made, directory = c_.directory, id = c_.report.id, offset = c_.report.rows_bytes,
-         bytes_max = room()]() -> result<rows_and_bytes> {
-        std::string lines;
-        std::size_t count = 0;
-        for (; count < made->size(); ++count) {
-            std::string line = api::encode((*made)[count]).dump() + '\n';
-            if (lines.size() + line.size() > bytes_max) break;
-            lines = lines.empty() ? std::move(line) : std::move(lines) + line;
-        }
-        if (auto written = write_rows(directory, id, offset, lines); !written)
-            return written.error();
-        return rows_and_bytes(count, lines.size());
-    };
     const duration limit = std::max(postgres::file_limit, postgres::until(c_.deadline));
-    const auto written = co_await c_.worker.run(std::move(write), limit);
+    const auto lines = co_await encoder_.run(async::job(encode_rows, made, room()), limit);
+    if (!lines) co_return omit(omission_kind::time_limit, sources);
+    const auto written = co_await c_.worker.run(
+        async::job(write_lines, c_.directory, c_.report.id, c_.report.rows_bytes, *lines),
+        report_write_limit);
     if (!written) co_return omit(omission_kind::unreadable, sources, written.error().message);
-    c_.report.rows_bytes += written->second;
-    for (std::size_t i = 0; i < written->first; ++i) {
+    const std::size_t count = (*lines)->count;
+    c_.report.rows_bytes += (*lines)->text.size();
+    for (std::size_t i = 0; i < count; ++i) {
         const api::lost_row& row = (*made)[i];
         collected_table& source = tables_[sources[i].table];
         if (!source.position) c_.report.tables.push_back(source.table);
@@ -305,8 +320,8 @@ task<void> row_collector::save(std::vector<api::lost_row> rows, std::vector<pend
            : row.operation == api::row_operation::update ? table.updated
                                                          : table.inserted);
     }
-    omit(omission_kind::size_limit, row_span(sources).subspan(written->first));
-    if (written->first < made->size()) c_.bytes_max = 0;
+    omit(omission_kind::size_limit, row_span(sources).subspan(count));
+    if (count < made->size()) c_.bytes_max = 0;
 }
 
 task<result<std::size_t>> row_collector::add_batch(row_span rows, std::uint64_t limit) {

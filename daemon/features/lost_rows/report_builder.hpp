@@ -97,6 +97,8 @@ private:
 
     context c_;
     table_reader& former_primary_;
+    // A large row that runs out of time must not hold up the summary, which saves all others.
+    async::disk_worker encoder_{duration::zero()};
     deleted_parent_finder parents_;
     std::vector<collected_table> tables_;
     // By the size that their versions do not exceed, as far as that is known.

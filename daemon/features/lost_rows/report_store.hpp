@@ -12,6 +12,9 @@
 
 namespace repld::lost {
 
+// For writing or syncing the rows, which may be as large as lost_rows_max_size.
+inline constexpr duration report_write_limit = std::chrono::seconds(60);
+
 [[nodiscard]] inline std::filesystem::path report_directory(const std::filesystem::path& state) {
     return state / "lost";
 }
