@@ -108,7 +108,7 @@ task<stop_verdict> host_reservation::await_turn(bool wants_turn, std::shared_ptr
     const node_id self = node_.cluster.id();
     const boot_time deadline = platform::boot_now() + reservation_claim_limit;
     for (;;) {
-        const stop_facts facts = co_await survey_members(node_.cluster, node_.peers);
+        const stop_facts facts = co_await survey_stop_facts(node_.cluster, node_.peers);
         stop_verdict verdict = judge_stop(facts, self, stop_kind::shutdown);
         if (!verdict.obstacles.empty() || !wants_turn) co_return verdict;
         const auto rival = std::ranges::find_if(

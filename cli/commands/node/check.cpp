@@ -66,7 +66,7 @@ void print_checks(const session& s, const std::vector<api::node_check>& checks) 
     s.out.print(rows);
 }
 
-exit_code run_check(session& s, const check_options& options) {
+exit_code check_node(session& s, const check_options& options) {
     auto [code, answer, result] = ask(s, api::node_check_request(), effect::reads, {reading_limit});
     if (!answer) return options.nagios ? static_cast<exit_code>(api::check_level::unknown) : code;
     const bool filtered = std::any_of(options.only.begin(), options.only.end(),
@@ -162,7 +162,7 @@ void add_node_check(CLI::App* group, command& chosen) {
     }
     check->add_flag("--nagios", options->nagios,
                     "one line per check; exit code 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN");
-    on_parsed_for_node(check, chosen, options, run_check);
+    on_parsed_for_node(check, chosen, options, check_node);
 }
 
 }  // namespace repld::cli

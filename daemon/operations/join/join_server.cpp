@@ -343,7 +343,7 @@ task<bool> primary_lacks_wal(std::string conninfo, lsn needed, std::uint64_t seg
     co_return lacks.value_or(false);
 }
 
-error missing_wal(const std::string& leader, lsn needed) {
+error join_lacks_wal(const std::string& leader, lsn needed) {
     return {
         errc::failed_undone, fmt::format("this node is not streaming from \"{}\"", leader),
         fmt::format("It needs the WAL from {}, which the primary no longer has and no archive has "
@@ -484,7 +484,7 @@ task<result<void>> start_and_follow(const join_context& ctx, const api::admissio
     const bool waits =
         seen.core.start_again.empty() && !seen.replay_paused && !seen.awaits_apply_delay;
     const bool lacks = co_await primary_lacks_wal(conninfo, seen.wal_end, seen.wal_segment_size);
-    if (waits && lacks) co_return missing_wal(leader, seen.wal_end);
+    if (waits && lacks) co_return join_lacks_wal(leader, seen.wal_end);
     co_return not_streaming(leader, seen, run.keeps_data);
 }
 

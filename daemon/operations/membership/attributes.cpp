@@ -225,7 +225,7 @@ struct drain_context : node_services {
 task<result<void>> check_drain(const drain_context& ctx, const api::drain_request& request,
                                node_id id) {
     if (request.force || request.approved) co_return result<void>();
-    stop_facts facts = co_await survey_members(ctx.cluster, ctx.peers);
+    stop_facts facts = co_await survey_stop_facts(ctx.cluster, ctx.peers);
     facts.reservations[ctx.cluster.id()] = ctx.reservation.describe();
     const stop_verdict verdict = judge_stop(facts, id, stop_kind::drain);
     if (verdict.obstacles.empty()) co_return result<void>();

@@ -35,7 +35,7 @@ stop_facts known_stop_facts(const cluster_service& cluster, const peer_service& 
     return facts;
 }
 
-task<stop_facts> survey_members(cluster_service& cluster, peer_service& peers) {
+task<stop_facts> survey_stop_facts(cluster_service& cluster, peer_service& peers) {
     reservation_map answers;
     std::vector<task<bool>> calls;
     for (const member& m : cluster.state()->members)

@@ -12,6 +12,6 @@ namespace repld {
                                           const node_set& reachable);
 
 // Asks every other member for its status and its reservation. One that does not answer is away.
-[[nodiscard]] task<stop_facts> survey_members(cluster_service& cluster, peer_service& peers);
+[[nodiscard]] task<stop_facts> survey_stop_facts(cluster_service& cluster, peer_service& peers);
 
 }  // namespace repld
