@@ -224,11 +224,11 @@ task<result<void>> pooler_keeper::write(pooler_record record) {
 
 // No session outlasts the last pause: PgBouncer may restart before the next one.
 void pooler_keeper::keep(pooler_record now) {
-    record_.reset();
     if (!now.held.empty()) {
         record_ = std::move(now);
         return;
     }
+    record_.reset();
     shut_ = false;
     for (pooler& each : poolers_) each.close();
 }

@@ -288,9 +288,10 @@ void commit_rules::keep_asynchronous() {
         return;
     if (!in_effect_ && !uncertain_ && !server_.commits_wait) in_effect_ = asynchronous_rule(false);
     // Another session changed the setting, or the belief was wrong.
-    if (in_effect_ && !in_effect_->hold && server_.commits_wait) in_effect_.reset();
+    const bool is_held = in_effect_ && in_effect_->hold;
+    if (!is_held && server_.commits_wait) in_effect_.reset();
     if (in_effect_ == rule) return;
-    if (in_effect_ && in_effect_->hold)
+    if (is_held)
         out_.say(severity::notice, "commits_released",
                  "a majority is reachable again; commits are no longer blocked");
     begin_change(rule);
