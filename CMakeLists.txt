@@ -1,9 +1,17 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(repld VERSION 0.7.0 DESCRIPTION "Failover manager for PostgreSQL" LANGUAGES CXX)
 
-set(CMAKE_CXX_STANDARD 20)
+# tests/tools/arm64.sh builds the core with Debian's older cross compiler.
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 16 AND NOT CMAKE_CROSSCOMPILING)
+  message(FATAL_ERROR "${CMAKE_CXX_COMPILER} is GCC ${CMAKE_CXX_COMPILER_VERSION}, but repld needs GCC 16. "
+                      "Delete ${CMAKE_BINARY_DIR}, and see \"Without a package\" in docs/install.md.")
+endif()
+
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+# There are no modules, and the scan would preprocess every unit once more.
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE RelWithDebInfo CACHE STRING "build type" FORCE)
@@ -25,9 +33,9 @@ endif()
 
 # .clang-tidy during the build. It is slow and has a build directory of its own:
 # cmake --preset dev -B build/tidy -D REPLD_CLANG_TIDY=ON -D CMAKE_UNITY_BUILD=OFF && cmake --build build/tidy
-option(REPLD_CLANG_TIDY "run clang-tidy 14 on every file that is compiled" OFF)
+option(REPLD_CLANG_TIDY "run clang-tidy 22 on every file that is compiled" OFF)
 if(REPLD_CLANG_TIDY)
-  find_program(CLANG_TIDY_PROGRAM NAMES clang-tidy-14 REQUIRED)
+  find_program(CLANG_TIDY_PROGRAM NAMES clang-tidy-22 REQUIRED)
   set(CMAKE_CXX_CLANG_TIDY ${CLANG_TIDY_PROGRAM} --quiet)
   set(CMAKE_DISABLE_PRECOMPILE_HEADERS ON)  # clang cannot read those of g++
 endif()
@@ -47,7 +55,7 @@ target_include_directories(repld_options INTERFACE ${PROJECT_SOURCE_DIR}/lib)
 target_compile_options(repld_options INTERFACE -Wall -Wextra -Wpedantic -Wshadow -Wconversion)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   target_compile_options(repld_options INTERFACE
-    # g++ 12 sees Asio's recycled coroutine frames as allocated by one function and freed by another.
+    # g++ sees Asio's recycled coroutine frames as allocated by one function and freed by another.
     -Wno-mismatched-new-delete
     # Files compiled together: a coroutine's frame holds a local type of its file, as it may.
     $<$<BOOL:${CMAKE_UNITY_BUILD}>:-Wno-subobject-linkage>)

@@ -23,6 +23,7 @@ with_progress() {
     rm -f "$log"
 }
 
+PATH=$(tests/tools/toolchain.sh)
 tests/tools/deps.sh
 with_progress "configuring" cmake --preset release
 with_progress "building (some minutes the first time; the last steps are the longest)" cmake --build --preset release --target repld replctl

@@ -20,12 +20,13 @@ case ${1:-} in
 --extended | --all | --edit) tier=${1#--}; shift ;;
 esac
 
+PATH=$(tests/tools/toolchain.sh)
 extended_packages=(barman bindfs pgbackrest postgresql-15-pgaudit krb5-admin-server krb5-kdc repmgr)
 fuzz=OFF
 case $tier in
 edit)
     [ $# != 0 ] || { usage >&2; exit 2; }
-    tests/tools/deps.sh clang lld
+    tests/tools/deps.sh clang-22 lld-22
     [ -e build/dev/build.ninja ] || cmake --preset dev
     cmake --build --preset dev --target repld replctl
     export REPLD_BUILD=$PWD/build/dev LAB_MEMORY=${LAB_MEMORY:-1}
@@ -41,8 +42,8 @@ extended)
     selection=(--tier 2)
     ;;
 all)
-    tests/tools/deps.sh --neighbours "${extended_packages[@]}" aardvark-dns ansible-core chromium clang debhelper debootstrap \
-        docker-compose g++-aarch64-linux-gnu libclang-rt-dev lintian netavark podman qemu-user rpm runc
+    tests/tools/deps.sh --neighbours "${extended_packages[@]}" aardvark-dns ansible-core chromium clang-22 debhelper debootstrap \
+        docker-compose g++-aarch64-linux-gnu libclang-rt-22-dev lintian netavark podman qemu-user rpm runc
     tests/tools/postgres_versions.sh
     selection=(--tier 1 --tier 2 --tier 3 --resume --release)
     fuzz=ON

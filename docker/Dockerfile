@@ -1,14 +1,20 @@
-# Two stages, so that the image contains no compiler. Build from the root of the checkout:
+# Several stages, so that the image contains no compiler. Build from the root of the checkout:
 #   docker build -f docker/Dockerfile --build-arg PG_MAJOR=15 -t repld .
+FROM mambaorg/micromamba:2 AS micromamba
+
 FROM debian:bookworm AS build
 RUN apt-get update \
     && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
-        ca-certificates g++ cmake ninja-build pkg-config libboost1.81-dev libcli11-dev \
+        ca-certificates g++ ninja-build pkg-config libboost1.81-dev libcli11-dev \
         libpq-dev libspdlog-dev libssl-dev libyaml-cpp-dev nlohmann-json3-dev \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
+COPY --from=micromamba /bin/micromamba /usr/local/bin/
+COPY tests/tools/toolchain.sh tests/tools/
+RUN tests/tools/toolchain.sh
 COPY . .
-RUN cmake --preset release -B /build -DREPLD_TESTS=OFF \
+RUN PATH=$(tests/tools/toolchain.sh) \
+    && cmake --preset release -B /build -DREPLD_TESTS=OFF \
     && cmake --build /build \
     && DESTDIR=/image cmake --install /build --prefix /usr --strip
 

@@ -33,6 +33,10 @@ jobs:
           # The compatibility tests and clang-tidy read earlier releases from the history.
           fetch-depth: 0
           persist-credentials: false
+      # With it, the tests fetch GCC and CMake.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - name: Build and test
         run: .ci/run
       - name: Upload the test logs

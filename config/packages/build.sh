@@ -18,6 +18,7 @@ rpm) tool=rpmbuild package=rpm ;;
 *) sed -n '2,/^set /s/^# \{0,1\}//p' "$0" >&2; exit 1 ;;
 esac
 
+PATH=$(tests/tools/toolchain.sh)
 if [ -z "${REPLD_BUILD:-}" ] || ! command -v $tool >/dev/null; then
     tests/tools/deps.sh $package
 fi

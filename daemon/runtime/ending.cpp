@@ -71,7 +71,7 @@ task<void> node_daemon::leave(std::string why) {
         node_.server->server().gate().close_for_shutdown();
     // Once this process has ended, only the guard watches the lease. The server stays writable only
     // if the guard has confirmed that.
-    step_down order{std::move(why)};  // named: g++ 12 destroys an unnamed aggregate twice here
+    step_down order{std::move(why)};
     const auto left = co_await node_.core.request(std::move(order), step_down_limit);
     if (!left)
         node_.log.warning(

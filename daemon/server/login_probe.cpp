@@ -62,7 +62,6 @@ void login_probe::add_jobs(scheduler& jobs) {
 
 task<void> login_probe::probe() {
     const moment before = now_();
-    // Not as one expression: g++ 12 destroys the result of a co_await in a condition twice.
     result<void> in;
     if (before.up) in = co_await server_.check_login(login_limit);
     const moment after = now_();

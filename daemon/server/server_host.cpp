@@ -493,7 +493,6 @@ task<server_task_done> server_host::one(rejoin_server t) {
 }
 
 task<result<void>> server_host::start_from(node_id upstream) {
-    // Named: g++ 12 destroys an unnamed aggregate twice in a co_await expression.
     const postgres::observation stopped;
     postgres::upstream_target from{.slot = postgres::slot_name(context_.cluster.id())};
     from.conninfo = co_await gaps_.conninfo(upstream, stopped);

@@ -25,8 +25,7 @@ template <class T>
 struct job_result<result<T>> : job_result<T> {};
 
 // The call `function(arguments...)` as work for a disk_worker. It owns copies of the arguments.
-// Unlike a lambda with captures, which g++ 12 destroys twice, it may be written inside a co_await
-// expression: co_await disk.run(job(remove_file_durably, path), limit).
+// For example: co_await disk.run(job(remove_file_durably, path), limit).
 template <class Function, class... Arguments>
 [[nodiscard]] auto job(Function function, Arguments&&... arguments) {
     using outcome = std::invoke_result_t<const Function&, const std::decay_t<Arguments>&...>;

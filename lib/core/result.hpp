@@ -1,6 +1,5 @@
-// result<T>: a value or an error. The member names are those of std::expected, so that it can be
-// replaced by it once every supported compiler has <expected> (g++ 12 offers it in C++23 mode
-// only).
+// result<T>: a value or an error. Unlike std::expected, whose member names it has, it converts from
+// an error, and reading the wrong half ends the process.
 #pragma once
 
 #include <cstdlib>

@@ -13,7 +13,7 @@ if(NOT REPLD_FUZZ_PYTHON)
 endif()
 
 # Only a clang that can link a fuzz program: the runtime is a package of its own.
-find_program(REPLD_FUZZ_CLANG NAMES clang++)
+find_program(REPLD_FUZZ_CLANG NAMES clang++-22)
 set(fuzz_compiler ${CMAKE_CXX_COMPILER})
 if(REPLD_FUZZ_CLANG)
   file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/probe.cpp
@@ -21,7 +21,7 @@ if(REPLD_FUZZ_CLANG)
        "extern \"C\" int LLVMFuzzerTestOneInput(const unsigned char* d, unsigned long n)\n"
        "{ return std::string(d, d + n) == \"x\"; }\n")
   execute_process(
-    COMMAND ${REPLD_FUZZ_CLANG} -std=c++20 -fsanitize=fuzzer,address,undefined
+    COMMAND ${REPLD_FUZZ_CLANG} -std=c++23 -fsanitize=fuzzer,address,undefined
             ${CMAKE_CURRENT_BINARY_DIR}/probe.cpp -o ${CMAKE_CURRENT_BINARY_DIR}/probe
     RESULT_VARIABLE fuzz_probe OUTPUT_QUIET ERROR_QUIET)
   if(fuzz_probe EQUAL 0)

@@ -64,6 +64,8 @@ def build_image():
             images.bootstrap(base, "ca-certificates")
             run("sh", "-c", 'tar -C "$0" -c . | podman import -c "ENV PATH=/usr/sbin:/usr/bin:/usr/local/bin" - docker.io/library/debian:bookworm', base)
         run("podman", "tag", "docker.io/library/debian:bookworm", "docker.io/library/debian:bookworm-slim")
+    if micromamba := shutil.which("micromamba"):
+        run("sh", "-c", 'tar -C "${0%/*}" --transform s,^,bin/, -c micromamba | podman import - docker.io/mambaorg/micromamba:2', os.path.realpath(micromamba))
     try:
         run("podman", "run", "--rm", "--network", "none", "debian:bookworm", "true")
     except RuntimeError as reason:

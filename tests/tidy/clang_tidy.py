@@ -22,9 +22,9 @@ import time
 from tree import CPP, skipped
 
 BASE = "e932b505"
-MAJOR = 14
+MAJOR = 22
 SECONDS = 1800
-# The analyzer doubles the time, and clang 14 misjudges coroutines with it; whole builds run it. A batch includes .cpp files.
+# The analyzer doubles the time; whole builds run it. A batch includes .cpp files.
 # Findings are warnings here, so that an exit code other than 0 means that the files were not checked.
 OPTIONS = ["--quiet", "--checks=-clang-analyzer-*,-bugprone-suspicious-include", "--header-filter=.*", "--warnings-as-errors=-*"]
 WHOLE_FILE = [[1, 1_000_000]]

@@ -239,15 +239,6 @@ def forbidden_calls(tree):
                     yield Finding(path, line, "forbidden-call", f"{match.group().strip()}: {why}")
 
 
-def awaits_stand_apart(tree):
-    """g++ 12 resumes a coroutine in the wrong place after `a && co_await b`: the program ends there."""
-    for path in tree.having(CPP, PROGRAMS):
-        code = cpp_text.code_of(tree.text(path))
-        for match in re.finditer(r"(&&|\|\|)\s*[!(*]*\s*co_await\b", code):
-            line = code.count("\n", 0, match.start()) + 1
-            yield Finding(path, line, "await-in-condition", "await first, in a statement of its own, then combine")
-
-
 def headers_have_pragma_once(tree):
     for path in tree.having([".hpp"]):
         if not re.search(r"^#pragma once$", tree.text(path), re.MULTILINE):
@@ -293,6 +284,6 @@ def long_functions(tree):
 
 
 RULES = [core_is_pure, node_has_one_door, server_has_one_owner, includes_go_one_way, daemon_has_layers,
-         programs_are_apart, asio_has_one_door, forbidden_calls, awaits_stand_apart, headers_have_pragma_once,
+         programs_are_apart, asio_has_one_door, forbidden_calls, headers_have_pragma_once,
          lines_fit, files_are_short, functions_are_short, wording_decides_nothing, repairs_have_one_adviser,
          background_work_is_scheduled, failover_has_its_own_session, causes_are_not_strings]

@@ -117,10 +117,6 @@ class Code(RuleTest):
         self.write("cli/a.cpp", "\n".join(bad + good) + "\n")
         self.assertEqual(self.found(rules_code.forbidden_calls), [f"cli/a.cpp:{i}" for i in range(1, len(bad) + 1)])
 
-    def test_awaits_in_conditions(self):
-        self.write("daemon/a.cpp", "if (a && co_await b()) x();\nif (!a ||\n    !co_await b()) x();\nif (a) co_await b();\n")
-        self.assertEqual(self.found(rules_code.awaits_stand_apart), ["daemon/a.cpp:1", "daemon/a.cpp:2"])
-
     def test_the_core_reads_no_clock(self):
         for path in ("lib/core/a.cpp", "lib/net/a.cpp", "tests/a.cpp"):
             self.write(path, "\nauto t = std::chrono::steady_clock::now();\n")

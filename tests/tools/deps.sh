@@ -6,12 +6,13 @@
 #        deps.sh --list                        prints the packages and installs nothing
 set -eu
 
-build="cmake ninja-build g++ ccache pkg-config libyaml-cpp-dev libspdlog-dev nlohmann-json3-dev libcli11-dev
+# Debian's g++ brings the C library's headers and the binary utilities; toolchain.sh provides the compiler and CMake.
+build="ninja-build g++ ccache pkg-config libyaml-cpp-dev libspdlog-dev nlohmann-json3-dev libcli11-dev
 catch2 libssl-dev libpq-dev"
 # Helpful only: without it the fault lab's scenarios of wall clocks are skipped, by name.
 clocks="libfaketime"
-# Helpful only: tests/tidy says which of its rules it leaves out. clang-tidy and clang-format count in version 14 only.
-lint="shellcheck pyflakes3 mypy clang-format clang-tidy"
+# Helpful only: tests/tidy says which of its rules it leaves out. Only clang-format 14 and clang-tidy 22 count.
+lint="shellcheck pyflakes3 mypy clang-format clang-tidy-22"
 # Helpful only: without one of them its tests are skipped. They are here for tests, not as services of this machine.
 neighbours=""
 run="iproute2 iptables procps util-linux python3 python3-psycopg2 python3-yaml python3-pytest"

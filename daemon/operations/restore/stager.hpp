@@ -95,8 +95,7 @@ public:
     // The highest one that any server of the cluster has reported (R26).
     task<result<timeline_id>> highest_timeline();
 
-    // Runs `job` on the disk worker that also writes the journal, so the two stay in order. Not a
-    // coroutine, but g++ 12 still needs a lambda to be named before a co_await.
+    // Runs `job` on the disk worker that also writes the journal, so the two stay in order.
     template <class Job>
     auto on_disk(const Job& job, duration limit = std::chrono::minutes(5)) {
         return disk_.run(std::function<decltype(job())()>(job), limit);

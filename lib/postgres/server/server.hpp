@@ -60,8 +60,7 @@ public:
     // the first error.
     [[nodiscard]] task<result<void>> ensure_slots(std::vector<std::string> names,
                                                   std::map<std::string, lsn> advance_to);
-    // Advances no slot. Exists because callers would otherwise name an empty map, and g++ 12
-    // destroys one written within a co_await expression twice.
+    // Advances no slot.
     [[nodiscard]] task<result<void>> ensure_slots(std::vector<std::string> names);
 
     // 17 and later: removes the slots `unused` from synchronized_standby_slots.

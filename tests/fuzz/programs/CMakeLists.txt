@@ -1,12 +1,13 @@
 # A project of its own, because the parsers are compiled once more for it: with clang, with coverage
 # and with sanitizers, unlike the rest. Built by ../CMakeLists.txt, or by hand:
-#   cmake -S tests/fuzz/programs -B build/fuzz -G Ninja -D CMAKE_CXX_COMPILER=clang++
+#   cmake -S tests/fuzz/programs -B build/fuzz -G Ninja -D CMAKE_CXX_COMPILER=clang++-22
 # With a compiler that does not bring libFuzzer the programs get plain_driver.cpp instead.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(repld_fuzz LANGUAGES CXX)
 include(CheckCXXSourceCompiles)
 
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD 23)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
@@ -28,10 +29,6 @@ check_cxx_source_compiles([[
 unset(CMAKE_REQUIRED_FLAGS)
 
 set(sanitizers -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer)
-if(CMAKE_CXX_COMPILER_ID MATCHES Clang)
-  # The function sanitizer of clang 14 cannot compile coroutines.
-  list(APPEND sanitizers -fno-sanitize=function)
-endif()
 set(coverage "")
 if(HAVE_LIBFUZZER)
   set(coverage -fsanitize=fuzzer-no-link)

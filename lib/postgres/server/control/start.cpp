@@ -579,7 +579,6 @@ task<result<void>> server_controller::start_as_standby(duration limit, upstream_
     co_return co_await held->starter.start(std::move(follows), limit);
 }
 
-// Not a default argument: g++ 12 destroys an unnamed aggregate of a co_await expression twice.
 task<result<void>> server_controller::start_as_standby(duration limit) {
     upstream_target nobody;
     co_return co_await start_as_standby(limit, std::move(nobody));
