@@ -67,6 +67,8 @@ endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND NOT REPLD_CLANG_TIDY)
   target_compile_options(repld_options INTERFACE --param=ggc-min-heapsize=1000000)
 endif()
+# The debug symbol packages need it, and not every linker adds it by default.
+target_link_options(repld_options INTERFACE -Wl,--build-id)
 if(REPLD_BUNDLED)
   # libgcc stays shared: the static one needs glibc 2.35.
   target_link_options(repld_options INTERFACE -static-libstdc++ -Wl,--gc-sections)
