@@ -167,9 +167,7 @@ result<void> check_access_changes(const options& given, const host_facts& host) 
     if (given.activate_rules) return {};
     std::vector<std::string> activated;
     for (const host_rule& rule : pg.rules) {
-        // A rule for one neighbor was written for the very connection that it now admits.
-        if (opens_to_network(given, pg) && rule.trusts_other_hosts() &&
-            !rule.names_one_host_in(default_networks(host)))
+        if (opens_to_network(given, pg) && rule.trusts_other_hosts())
             activated.push_back(fmt::format(
                 "Once PostgreSQL listens on the network, {} admits other hosts without a password.",
                 rule.describe()));

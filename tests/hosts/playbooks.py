@@ -18,6 +18,8 @@ eval "$enter"' sh -c "$command"'
 code=$?
 exit $((code > 128 ? 255 : code))
 """
+# For the rule by which the tests log in.
+OPTIONS = "[repld_data]\n[repld_data:vars]\nrepld_setup_options=--restart --activate-rules\n"
 
 
 class ControlHost:
@@ -25,6 +27,7 @@ class ControlHost:
         self.directory, self.hosts = directory, hosts
         (directory / "ssh").write_text(SSH)
         (directory / "ssh").chmod(0o755)
+        (directory / "options.ini").write_text(OPTIONS)
 
     def _admit(self, host):
         new = self.directory / "enter.new"
@@ -45,8 +48,9 @@ class ControlHost:
                            ANSIBLE_HOME=home, ANSIBLE_NOCOLOR="1")
         log = self.directory / "playbook.log"
         with log.open("w") as output:
-            ansible = subprocess.Popen(["ansible-playbook", "-u", "root", "-i", inventory, "-e", f"repld_packages={os.environ['REPLD_DEBS']}",
-                                        *options, playbook], cwd=f"{REPOSITORY}/config/ansible", env=environment,
+            ansible = subprocess.Popen(["ansible-playbook", "-u", "root", "-i", inventory, "-i", f"{home}/options.ini",
+                                        "-e", f"repld_packages={os.environ['REPLD_DEBS']}", *options, playbook],
+                                       cwd=f"{REPOSITORY}/config/ansible", env=environment,
                                        stdin=subprocess.DEVNULL, stdout=output, stderr=output)
         try:
             while ansible.poll() is None:

@@ -46,6 +46,8 @@ def form(cluster):
 
 
 def test_dormant_rules_are_activated_only_on_request(n1):
+    n1.run(f"echo 'host all postgres 10.0.0.7/32 trust' >> {HBA}")
+    fails(n1, "--restart", 2, "10.0.0.7/32", "--activate-rules")
     n1.run(f"{WITHOUT_TLS}; printf 'host all postgres 10.0.0.0 255.255.255.0 trust\\nhostssl all all all md5\\n' >> {HBA}")
     last, before = len(n1.read(HBA).splitlines()), files(n1)
     fails(n1, "--restart", 2, f"{HBA}:{last - 1}", f"{HBA}:{last}", "--activate-rules")
