@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 #include <sys/socket.h>
 
+#include <algorithm>
 #include <cerrno>
 
 #include "async/asio.hpp"
@@ -98,11 +99,12 @@ server_configuration read_server_configuration(const fs::path& data_directory,
 std::optional<error> why_address_is_awaited(const fs::path& data_directory) {
     const server_configuration conf = read_server_configuration(data_directory);
     if (!conf.from_setup.contains("listen_addresses")) return std::nullopt;
-    // Setup and a clone both put the node's address after "localhost".
+    // Setup and a clone both put the node's address after "localhost". The operator's list may
+    // have a virtual IP or another host's address there, and this node's own further on.
     const std::vector<std::string> listed = list_items(conf.value("listen_addresses", ""));
     if (listed.size() < 2 || listed[0] != "localhost") return std::nullopt;
     const std::string& own = listed[1];
-    if (!is_unassigned(own)) return std::nullopt;
+    if (!std::all_of(listed.begin() + 1, listed.end(), is_unassigned)) return std::nullopt;
     return error{
         errc::refused,
         fmt::format("cannot start PostgreSQL yet: this host does not have the address {}", own),

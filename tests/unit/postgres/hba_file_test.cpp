@@ -6,6 +6,7 @@
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
 #include "postgres/format/networks.hpp"
+#include "postgres/format/setup_lines.hpp"
 #include "postgres/format/tls_files.hpp"
 
 using namespace repld;
@@ -50,6 +51,16 @@ TEST_CASE("the default networks include no public subnet") {
                                                        "fd00:1::/64", "127.0.0.1/32"});
     CHECK(other_addresses(all, "172.20.9.4") == texts{"203.0.113.5", "2001:db8::5", "fd00:1::5"});
     CHECK(other_addresses(all, "db1").empty());
+}
+
+TEST_CASE("a start waits only while the host has none of the listed addresses") {
+    const testing::temporary_directory data;
+    std::ofstream(data.path() / "postgresql.conf")
+        << "listen_addresses = 'localhost,192.0.2.201'" << setup_line_marker << "\n";
+    CHECK(why_address_is_awaited(data.path()).has_value());
+    std::ofstream(data.path() / "postgresql.auto.conf")
+        << "listen_addresses = 'localhost,192.0.2.201,127.0.0.1'\n";
+    CHECK_FALSE(why_address_is_awaited(data.path()).has_value());
 }
 
 TEST_CASE("generating a certificate resumes, and overwrites nothing") {
