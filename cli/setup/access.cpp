@@ -105,6 +105,28 @@ void set_parameter(plan& result, const server_facts& pg, const std::string& name
     }
 }
 
+std::optional<error> why_tls_would_harm(const tls_facts& tls) {
+    if (!tls.unreadable.empty())
+        return error{errc::refused, "PostgreSQL could not start with TLS turned on",
+                     fmt::format("User postgres cannot read the file of {}.",
+                                 fmt::join(tls.unreadable, ", ")),
+                     "Correct or remove that setting, and run setup again."};
+    // By default libpq tries TLS and channel binding, and fails if it finds no digest.
+    if (tls.has_usable_pair && tls.prevents_binding)
+        return error{errc::refused, "turning TLS on would lock out clients that use a password",
+                     "The signature of the server's certificate rules out channel binding.",
+                     "Use a certificate that is signed with RSA or ECDSA, or set ssl = on "
+                     "yourself. Then run setup again."};
+    if (!tls.has_usable_pair && tls.group_reads_data)
+        return error{errc::refused, "a TLS key in the data directory would break backups",
+                     "The data directory allows group access, but PostgreSQL does not let the "
+                     "group read its key.",
+                     "Create a pair elsewhere, for example with \"openssl req -x509 -nodes -newkey "
+                     "rsa:2048 -days 36500 -subj /CN=postgres -keyout KEY -out CERTIFICATE\" as "
+                     "user postgres. Set ssl_key_file and ssl_cert_file, and run setup again."};
+    return std::nullopt;
+}
+
 void plan_tls(plan& result, const server_facts& pg) {
     if (!pg.tls.has_usable_pair) {
         // An empty data directory must stay so. The join creates the certificate.
@@ -159,11 +181,8 @@ bool plan_rules(plan& result, const options& given, const host_facts& host) {
 result<void> check_access_changes(const options& given, const host_facts& host) {
     const server_facts& pg = *host.postgres;
     const bool starts_tls = turns_tls_on(given, host);
-    if (starts_tls && !pg.tls.unreadable.empty())
-        return error{errc::refused, "PostgreSQL could not start with TLS turned on",
-                     fmt::format("User postgres cannot read the file of {}.",
-                                 fmt::join(pg.tls.unreadable, ", ")),
-                     "Correct or remove that setting, and run setup again."};
+    if (starts_tls)
+        if (auto harm = why_tls_would_harm(pg.tls)) return std::move(*harm);
     if (given.activate_rules) return {};
     std::vector<std::string> activated;
     for (const host_rule& rule : pg.rules) {

@@ -10,7 +10,7 @@
 
 namespace repld::cli::setup {
 
-// Errors: refused (the changes would activate dormant rules, or TLS could not start).
+// Errors: refused (the changes would activate dormant rules, or TLS would do harm).
 [[nodiscard]] result<void> check_access_changes(const options& given, const host_facts& host);
 
 // For a server that has no value. Adds a notice that explains it.

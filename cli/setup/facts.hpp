@@ -65,6 +65,7 @@ struct live_settings {
 struct tls_facts {
     bool has_usable_pair = false;
     bool prevents_binding = false;
+    bool group_reads_data = false;        // initdb --allow-group-access
     std::vector<std::string> unreadable;  // settings that would make TLS fail to start
 };
 
@@ -80,7 +81,7 @@ struct server_facts {
     std::vector<postgres::host_rule> rules;
     tls_facts tls;
     bool has_data = false;  // or pg_createcluster will create it
-    bool member = false;  // of a repld cluster, according to its data directory or the daemon
+    bool member = false;    // of a repld cluster, according to its data directory or the daemon
     bool running = false;
     bool unit_active = false;
     bool starts_at_boot = false;

@@ -12,6 +12,7 @@
 #include "platform/files.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/format/conf_files.hpp"
+#include "postgres/format/data_mode.hpp"
 #include "postgres/format/debian_cluster.hpp"
 #include "postgres/format/member_mark.hpp"
 #include "postgres/format/settings_file.hpp"
@@ -158,6 +159,7 @@ tls_facts inspect_tls(const server_facts& pg) {
     tls_facts found{
         postgres::is_usable_pair(certificate, file("ssl_key_file", postgres::default_key)),
         postgres::prevents_binding(certificate),
+        (postgres::file_mode_in(pg.which.data_directory / "global") & S_IRGRP) != 0,
         {}};
     for (const char* name : {"ssl_ca_file", "ssl_crl_file", "ssl_dh_params_file"})
         if (pg.settings.contains(name) && !pg.settings.at(name).empty() &&

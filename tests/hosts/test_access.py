@@ -62,6 +62,19 @@ def test_dormant_rules_are_activated_only_on_request(n1):
     assert ("n1", "exposure") in findings(n1)
 
 
+def test_tls_is_not_turned_on_where_it_would_do_harm(n1):
+    def make_pair(kind):
+        n1.run(f"""cd {CONFIG}; openssl req -x509 -newkey {kind} -nodes -subj /CN=n1 -keyout own.key -out own.crt
+            printf "ssl_cert_file = '$PWD/own.crt'\\nssl_key_file = '$PWD/own.key'\\n" > conf.d/certificate.conf""", "postgres")
+    n1.run(f"{WITHOUT_TLS}; chmod g+rx {DATA} {DATA}/global")
+    fails(n1, "--restart", 2, "group access")
+    make_pair("ed25519")
+    fails(n1, "--restart", 2, "channel binding")
+    make_pair("rsa:2048")
+    run_setup(n1, "--restart")
+    assert psql(n1, "show ssl") == "on" and "server.key" not in n1.run(f"ls {DATA}").stdout
+
+
 def test_a_public_subnet_is_admitted_only_on_request(n1):
     n1.run(f"{SECOND_ADDRESS.format(11)}; sed -i /trust$/d {HBA}")
     assert "--allow" in n1.run("replctl setup --address 192.0.2.11").stdout
