@@ -368,6 +368,35 @@ TEST_CASE("R11 losing it: another leader's value under a higher ballot fences at
     CHECK(holds_and_is_needed(rule::fence_on_higher_leader, violated));
 }
 
+TEST_CASE("R60: a notice of a later primary fences, and tells of the removal") {
+    const auto violated = [] {
+        lone_node leader(stored(2));
+        leader.lead({2, 3});
+        const ballot own = leader.last<accept>(3)->under;
+        const era_notice era{leader.daemon.durable().era(), "n1", "n1:7432"};
+        leader.forget();
+        leader.feed(cluster_continued{era, {{own.term - 1, 1}, 1}, {1, 3}});
+        CHECK(leader.last_task<fence_server>() == nullptr);
+        CHECK_FALSE(leader.daemon.view().removed);
+        leader.feed(cluster_continued{era, {{own.term + 3, 1}, 30}, {1, 3}});
+        CHECK(leader.daemon.view().removed);
+        return leader.last_task<fence_server>() == nullptr;
+    };
+    CHECK(holds_and_is_needed(rule::fence_on_higher_leader, violated));
+}
+
+TEST_CASE("R60: a notice of a later era fences") {
+    const auto violated = [] {
+        lone_node leader(stored(2));
+        leader.lead({2, 3});
+        leader.forget();
+        leader.feed(cluster_continued{{era_id{9}, "n1", "n1:7432"}, {{1, 1}, 1}, {1}});
+        leader.pass(20ms);
+        return leader.last_task<fence_server>() == nullptr;
+    };
+    CHECK(holds_and_is_needed(rule::eras, violated));
+}
+
 TEST_CASE("R11 losing it: a higher promise makes the leader prepare again, with its token") {
     const auto violated = [] {
         lone_node leader(stored(2));
