@@ -222,7 +222,9 @@ task<result<new_home>> find_home(host_service& host, int to) {
     for (const api::service_command_facts& one : tested)
         if (!one.ok)
             co_return error{
-                errc::refused, fmt::format("\"{}\": {}", one.command, one.finding),
+                errc::refused,
+                // The HTTP port hides what follows these words.
+                fmt::format("unusable service command \"{}\": {}", one.command, one.finding),
                 fmt::format("This command would replace the current postgres.service.{}.",
                             one.action),
                 fmt::format("Add a rule for it to /etc/sudoers.d/repld, or set another command in "

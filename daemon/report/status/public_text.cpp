@@ -31,6 +31,7 @@ constexpr std::string_view private_text_introductions[] = {
     // A command, or its first word.
     "could not run \"",
     "could not watch \"",
+    "unusable service command \"",
     "--command",
     // The errors in repld.yaml quote its lines.
     "\" contains errors",

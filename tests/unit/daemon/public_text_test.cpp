@@ -22,6 +22,7 @@ TEST_CASE("public text: a command's output is cut from any string of an answer")
 TEST_CASE("public text: the first introduction counts, and other text is unchanged") {
     for (const char* text : {"The server log ends with: Xk29. Its output was: Xk29",
                              "could not run \"Xk29=1\": No such file or directory",
+                             "unusable service command \"sudo start Xk29\": sudo does not allow it",
                              "root@n1 requested \"standby clone --command get Xk29\" on \"n2\""})
         CHECK(public_text(text).find("Xk29") == std::string::npos);
     CHECK(public_text("the lease has expired") == "the lease has expired");
