@@ -5,6 +5,7 @@ import subprocess
 
 import pytest
 
+import restorable
 from conftest import PATIENT, WITH_PASSWORD
 from lab import settings
 from lab.lab import holds_for, wait_for, writes_continue
@@ -192,6 +193,23 @@ def test_supplied_and_unknown_secrets_are_left_alone(build):
     n2.replctl("cluster", "password", "--generate")
     assert origins(n2) == []
     assert removal_changes() == (True, True)
+
+
+@pytest.mark.parametrize("rotations", [1, 2])
+def test_a_restore_does_not_bring_back_a_removed_hosts_password(new_lab, rotations):
+    lab = new_lab()
+    lab.build(data=3, settings_=PATIENT, options={**restorable.options(lab), **WITH_PASSWORD})
+    n1, n2, n3, w = lab.hosts.values()
+    restorable.back_up(lab, "first")
+    password = password_of(n3)
+    moment = restorable.mistake(n1)
+    n3.replctl("node", "leave")
+    if rotations == 2:
+        n1.replctl("cluster", "password", "--generate")
+    n1.replctl("cluster", "restore", "--to", moment, "--yes", limit=240)
+    wait_for(lambda: not logs_in(n3, n1, password), 30, "the restored password is replaced")
+    lab.wait_healthy(120, members=[n1, n2, w])
+    restorable.has_data(lab, restored=True)
 
 
 def test_a_member_from_a_snapshot_gets_the_key_with_a_token(build):
