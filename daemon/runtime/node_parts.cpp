@@ -4,6 +4,7 @@
 
 #include "features/lost_rows/lost_commands.hpp"
 #include "features/metadata/event_commands.hpp"
+#include "features/parameters/auth_journal.hpp"
 #include "features/parameters/diff.hpp"
 #include "features/parameters/parameter_command.hpp"
 #include "features/parameters/sync.hpp"
@@ -206,6 +207,7 @@ void node_parts::add_jobs() {
     add_planned_switchover_job(jobs, services);
     trials.add_jobs(jobs);
     own_fitness.add_jobs(jobs);
+    add_auth_journal_job(jobs, services);
     clients.add_jobs(jobs);
     add_limit_overrides_job(jobs, *services.server, health);
     own_poolers.add_jobs(jobs);

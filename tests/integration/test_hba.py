@@ -197,6 +197,28 @@ def test_nodes_undo_the_change_if_the_source_dies(lab):
     assert hba(source).code == 0 and admitting(lab) == ["n1", "n2", "n3"]
 
 
+def test_a_node_that_dies_before_the_commit_undoes_the_change_when_it_is_back(lab):
+    source, victim = lab["n3"], lab["n2"]
+    prepend(source, APP)
+    before = files(lab)
+    with ThreadPoolExecutor() as pool:
+        command = pool.submit(hba, source)
+        while APP not in read(victim, "pg_hba.conf") and not command.done():
+            time.sleep(0.001)
+        victim.stop_daemon(signal.SIGKILL)
+    os.kill(victim.postmaster(), signal.SIGHUP)
+    try:
+        assert command.result().code in (6, 25), command.result()
+        wait_for(lambda: app_logs_in(victim), 20, "n2 has loaded the new rules")
+    finally:
+        lab.start_daemon(victim)
+    wait_for(lambda: not app_logs_in(victim), 60, "n2 has its old rules")
+    assert read(victim, "pg_hba.conf") == before["n2", "pg_hba.conf"]
+    lab.wait_healthy()
+    assert hba(source).code == 0
+    assert not os.path.exists(os.path.join(victim.dir, "state", "hba.json")), "a restart must not undo a committed change"
+
+
 def test_accepted_differences_stay_while_the_new_rule_arrives(lab):
     own, sources = b"host shop report 10.9.0.0/16 md5\n", b"host shop etl 10.8.0.0/16 md5\n"
     prepend(lab["n2"], own)

@@ -71,8 +71,7 @@ result<void> rename_durably(const fs::path& from, const fs::path& to) {
 result<fs::path> save_original(const fs::path& file) {
     std::error_code failed;
     for (int number = 1;; ++number) {
-        fs::path saved = file;
-        saved += number == 1 ? ".repld-old" : fmt::format(".repld-old-{}", number);
+        fs::path saved = saved_original_path(file, number);
         fs::create_hard_link(file, saved, failed);
         if (!failed) return saved;
         if (failed != std::errc::file_exists) return platform::path_error("save", file, failed);
@@ -139,6 +138,11 @@ result<api::config_files> import_config_files(api::config_files sent) {
             if (!stays_inside(name)) return malformed;
     }
     return sent;
+}
+
+fs::path saved_original_path(fs::path file, int number) {
+    file += number == 1 ? ".repld-old" : fmt::format(".repld-old-{}", number);
+    return file;
 }
 
 result<api::config_files> read_config_files(const config_paths& paths) {

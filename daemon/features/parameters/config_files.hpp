@@ -31,6 +31,9 @@ struct config_paths {
 // Decodes them. Errors: protocol, also for a path that leaves its directory.
 [[nodiscard]] result<api::config_files> import_config_files(api::config_files sent);
 
+// Where replace_files() saves the original of `file`: under the first `number` from 1 that is free.
+[[nodiscard]] std::filesystem::path saved_original_path(std::filesystem::path file, int number);
+
 // The functions below block on the disk. Errors: io.
 
 [[nodiscard]] result<api::config_files> read_config_files(const config_paths& paths);

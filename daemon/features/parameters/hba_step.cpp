@@ -8,11 +8,13 @@
 #include "config/endpoint.hpp"
 #include "core/strings.hpp"
 #include "features/parameters/auth_install.hpp"
+#include "features/parameters/auth_journal.hpp"
 #include "features/parameters/auth_text.hpp"
 #include "features/parameters/diff.hpp"
 #include "features/parameters/login_tests.hpp"
 #include "features/parameters/parameter_step.hpp"
 #include "platform/boottime.hpp"
+#include "platform/files.hpp"
 #include "postgres/client/channel_binding.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
@@ -190,7 +192,28 @@ task<hba_step_reply> run_hba_source_step(node_services node, api::hba_step_reque
 struct hba_receiver::pending_change {
     node_id source = 0;
     std::shared_ptr<void> lock;
-    auth_install install;
+    postgres::local_server& server;
+    std::filesystem::path journal;
+    auth_install install{server};
+
+    task<result<void>> apply(file_texts files) {
+        const auto recorded = co_await server.on_disk(
+            async::job(write_auth_journal, journal, files), hba_query_limit);
+        if (!recorded) co_return recorded;
+        co_return co_await install.apply(std::move(files));
+    }
+
+    task<result<void>> remove_journal() {
+        return server.on_disk(async::job(platform::remove_file_durably, journal), hba_query_limit);
+    }
+
+    // Returns what could not be restored.
+    task<std::vector<std::string>> undo() {
+        std::vector<std::string> left = co_await install.undo();
+        // A journal that stays does not match the restored files.
+        static_cast<void>(co_await remove_journal());
+        co_return left;
+    }
 };
 
 task<hba_step_reply> hba_receiver::answer(api::hba_step_request request,
@@ -200,10 +223,15 @@ task<hba_step_reply> hba_receiver::answer(api::hba_step_request request,
     const bool is_pending = pending_ && pending_->source == call.from;
     if (request.what == hba_step::commit) {
         if (!is_pending) co_return error{errc::failed_undone, "it has already undone the change"};
-        for (const auto& [file, saved] : pending_->install.replaced())
+        const std::shared_ptr<pending_change> change = std::exchange(pending_, nullptr);
+        const auto committed = co_await change->remove_journal();
+        if (!committed) {
+            const auto left = co_await change->undo();
+            co_return after_undo(committed.error(), left);
+        }
+        for (const auto& [file, saved] : change->install.replaced())
             node_.events.log.info(
                 fmt::format(R"(replaced "{}" for {})", file.string(), request.by));
-        pending_.reset();
         co_return api::hba_node{};
     }
     // A source runs one command at a time, so any other step means that the last one has failed.
@@ -238,14 +266,14 @@ task<hba_step_reply> hba_receiver::check_or_apply(api::hba_step_request request,
     if (request.plan != response.plan) co_return edited_meanwhile();
 
     const auto change = std::make_shared<pending_change>(
-        pending_change{source, lock, auth_install(node_.server->instance())});
+        pending_change{source, lock, node_.server->instance(), auth_journal_file(node_)});
     const member* const sender = node_.cluster.find(source);
     const std::string source_name = sender != nullptr ? sender->name : std::string();
-    const auto applied = co_await change->install.apply(plan->files);
+    const auto applied = co_await change->apply(plan->files);
     result<std::vector<std::string>> notices = std::vector<std::string>();
     if (applied) notices = co_await verify_logins(node_, survey->tests, source_name);
     if (!applied || !notices) {
-        const auto left = co_await change->install.undo();
+        const auto left = co_await change->undo();
         co_return after_undo(applied ? notices.error() : applied.error(), left);
     }
     if (auto now = co_await read_own_side(node_); now && !plan->files.empty()) {
@@ -261,7 +289,7 @@ task<hba_step_reply> hba_receiver::check_or_apply(api::hba_step_request request,
 
 task<hba_step_reply> hba_receiver::undo_pending() {
     const std::shared_ptr<pending_change> change = std::exchange(pending_, nullptr);
-    const auto left = co_await change->install.undo();
+    const auto left = co_await change->undo();
     if (left.empty()) co_return api::hba_node{};
     co_return error{errc::needs_person, fmt::format("could not restore {}", fmt::join(left, ", "))};
 }

@@ -77,6 +77,7 @@ TEST_CASE("jobs: the situations in which those of a data node run") {
         {"replaced binary restart", "-------"},
         {"secret rotation", "-------"},
         {"subscriptions", "-------"},
+        {"unfinished cluster hba", "-------"},
         {"unlogged tables", "-------"},
         {"archive audit", "n------"},
         {"limit overrides", "n------"},

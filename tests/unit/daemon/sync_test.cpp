@@ -1,8 +1,11 @@
 // The pure parts of `node sync` and of the configuration that a join copies.
+#include "../process/temporary_directory.hpp"
 #include "catch.hpp"
+#include "features/parameters/auth_journal.hpp"
 #include "features/parameters/auth_text.hpp"
 #include "features/parameters/file_copy.hpp"
 #include "features/parameters/sync_plan.hpp"
+#include "platform/files.hpp"
 #include "postgres/format/settings_file.hpp"
 
 using namespace repld;
@@ -127,6 +130,29 @@ TEST_CASE("a lockout is predicted only where the text of the rules proves it", "
          {"host replication +members all md5\n", "host replication all samenet md5\n",
           "host replication all db2.example.com md5\n", "include /elsewhere/hba\n"})
         CHECK(outcome(text) == unknown);
+}
+
+TEST_CASE("an uncommitted change is undone, except where a file was edited since", "[sync]") {
+    const testing::temporary_directory root;
+    const auto hba = root.path() / "hba";
+    const auto ident = root.path() / "ident";
+    const auto list = root.path() / "list";
+    const auto journal = root.path() / "hba.json";
+    const auto text_of = [](const std::filesystem::path& file) {
+        return platform::read_file(file, 100).value_or("(none)");
+    };
+    for (const char* text : {"oldest", "old"})
+        REQUIRE(replace_files({{hba, text}, {ident, text}}, private_file_mode));
+    const file_texts files{{hba, "new"}, {ident, "new"}, {list, "new"}};
+    REQUIRE(write_auth_journal(journal, files));
+    if (GENERATE(false, true)) REQUIRE(replace_files(files, private_file_mode));
+    REQUIRE(platform::place_file(ident, "edited", 0600));
+
+    CHECK(undo_auth_journal(journal).value_or(false));
+    CHECK(text_of(hba) == "old");
+    CHECK(text_of(ident) == "edited");
+    CHECK(text_of(list) == "(none)");
+    CHECK_FALSE(undo_auth_journal(journal).value_or(true));
 }
 
 TEST_CASE("an accepted difference stays, or its file is not replaced", "[sync]") {
