@@ -115,10 +115,12 @@ def test_a_rule_is_removed_only_with_consent(lab):
     ("pg_hba.conf", lambda text: b"host all @missing all md5\n" + text, "line 2"),
     ("pg_ident.conf", lambda text: b"staff alice\n" + text, "line 1"),
     ("pg_hba.conf", lambda text: f"host replication all {network.PREFIX}2/32 reject\n".encode() + text, '"n2"'),
+    ("pg_hba.conf", lambda text: b"host replication all samenet reject\n" + text, '"n2"'),
+    ("pg_hba.conf", lambda text: b"host replication +repld all reject\n" + text, "lock out"),
     ("pg_hba.conf", lambda text: text.replace(b"host replication", b"#"), '"n1"'),
     ("pg_hba.conf", lambda text: text.replace(b"local all", b"#"), "local"),
     ("pg_hba.conf", lambda text: b"", '"n1"'),
-], ids=["syntax", "missing list", "ident", "rejected member", "no replication", "no local login", "only the new rule"])
+], ids=["syntax", "missing list", "ident", "rejected member", "samenet", "group", "no replication", "no local login", "only the new rule"])
 def test_a_bad_file_is_refused_before_any_server_loads_it(lab, name, edit, named):
     write(lab["n1"], name, edit(read(lab["n1"], name)))
     prepend(lab["n1"], APP)
@@ -129,7 +131,7 @@ def test_a_bad_file_is_refused_before_any_server_loads_it(lab, name, edit, named
     assert files(lab) == before and not admitting(lab)
 
 
-@pytest.mark.parametrize("rule", [b"host replication all samenet reject\n", b"local all all scram-sha-256\n"], ids=["member", "local"])
+@pytest.mark.parametrize("rule", [b"host replication all all ident\n", b"local all all scram-sha-256\n"], ids=["member", "local"])
 def test_a_lockout_that_only_a_login_shows_is_undone(lab, rule):
     prepend(lab["n1"], APP + rule)
     before = files(lab)
@@ -168,10 +170,12 @@ def test_a_node_that_is_away_is_reported_and_not_locked_out(lab):
         prepend(lab["n1"], f"host all all {lab['n3'].address}/32 reject\n".encode())
         refused = hba(lab["n1"])
         assert refused.code == 2 and '"n3"' in refused.err, refused
+        write(lab["n1"], "pg_hba.conf", b"host replication all db3.invalid reject\n" + rules)
+        assert 'may lock out member "n3"' in lab["n1"].replctl("cluster", "hba", "--dry-run", check=False).err
         write(lab["n1"], "pg_hba.conf", APP + rules)
         partly = hba(lab["n1"])
         assert partly.code == 25 and [node["node"] for node in partly.json["nodes"] if node["problem"]] == ["n3"], partly
-        assert admitting(lab) == ["n1", "n2"]
+        assert admitting(lab) == ["n1", "n2"] and "may lock out" not in partly.err
     finally:
         lab.start_daemon(lab["n3"])
     lab.wait_healthy()

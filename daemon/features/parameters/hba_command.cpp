@@ -28,6 +28,7 @@ public:
     task<hba_reply> run(const api::hba_request& request) {
         if (auto refused = co_await check()) co_return std::move(*refused);
         if (request.dry_run) co_return finish(true);
+        notices_.clear();  // the dry run has shown them
         if (request.plan != plan())
             co_return error{errc::refused,
                             "the files or the available nodes have changed since the difference "
@@ -78,6 +79,7 @@ private:
         const auto own = co_await ask(source_, step::check);
         if (!own) co_return with_outcome(failure_on(source_, errc::refused, own), unchanged);
         source_.shown.plan = own->plan;
+        notices_ = own.notices;
         std::vector<task<hba_step_reply>> calls;
         calls.reserve(targets_.size());
         for (const target& t : targets_) calls.push_back(ask(t, step::check));

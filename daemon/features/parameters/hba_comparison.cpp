@@ -233,23 +233,35 @@ std::vector<std::string> mirrored_addresses(const std::string& address,
 
 enum class hba_match { no, maybe, yes };
 
+hba_match match_if(std::optional<bool> fact) {
+    if (!fact) return hba_match::maybe;
+    return *fact ? hba_match::yes : hba_match::no;
+}
+
+hba_match match_group(const std::string& group, const hba_client& client) {
+    return client.groups ? match_if(client.groups->contains(group)) : hba_match::maybe;
+}
+
 hba_match match_database(const std::string& name, const hba_client& client) {
     if (name.starts_with('@')) return hba_match::maybe;
     if (client.replication) return name == "replication" ? hba_match::yes : hba_match::no;
     if (name == "all" || name == client.database ||
         (name == "sameuser" && client.database == client.user))
         return hba_match::yes;
-    return name.starts_with('/') || name == "samerole" || name == "samegroup" ? hba_match::maybe
-                                                                              : hba_match::no;
+    if (name == "samerole" || name == "samegroup") return match_group(client.database, client);
+    return name.starts_with('/') ? hba_match::maybe : hba_match::no;
 }
 
 hba_match match_user(const std::string& name, const hba_client& client) {
     if (name == "all" || name == client.user) return hba_match::yes;
-    return name.find_first_of("+/@") == 0 ? hba_match::maybe : hba_match::no;
+    if (name.starts_with('+')) return match_group(name.substr(1), client);
+    return name.find_first_of("/@") == 0 ? hba_match::maybe : hba_match::no;
 }
 
 hba_match match_address(const api::hba_rule& rule, const hba_client& client) {
     if (rule.type == "local" || rule.address == "all") return hba_match::yes;
+    if (rule.address == "samenet") return match_if(client.same_net);
+    if (rule.address == "samehost") return match_if(client.same_host);
     const std::string network = address_prefix(rule.address);
     const std::string host = address_prefix(client.address);
     if (network.ends_with('/') || host.ends_with('/'))
@@ -304,6 +316,20 @@ login_prediction predict_login(const std::vector<api::hba_rule>& rules, const hb
     if (best.is == login_outcome::locked_out && std::ranges::any_of(rules, is_for_gss))
         return {login_outcome::unknown};
     return best;
+}
+
+bool may_be_locked_out(const std::vector<api::hba_rule>& rules, const hba_client& client) {
+    const auto is_admitted_by = [&](transport by) {
+        for (const api::hba_rule& rule : rules) {
+            const hba_match match = match_rule(rule, client, by);
+            if (match != hba_match::no && !admits(&rule)) return false;
+            if (match == hba_match::yes) return true;
+        }
+        return false;
+    };
+    if (client.address.empty()) return !is_admitted_by(transport::local);
+    return !is_admitted_by(transport::ssl) &&
+           (client.requires_binding || !is_admitted_by(transport::plain));
 }
 
 std::vector<api::difference> compare_hba(const api::node_configuration& primary,

@@ -2,6 +2,8 @@
 // the first matching rule of one file against that of the other. Pure.
 #pragma once
 
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -25,9 +27,13 @@ struct hba_client {
     std::string address{};  // an IP address or a host name; empty: the local socket
     bool replication = false;
     bool requires_binding = false;
+    // Nothing: not known.
+    std::optional<std::set<std::string>> groups{};  // the user's roles, including itself
+    std::optional<bool> same_net{};
+    std::optional<bool> same_host{};
 };
 
-// Unknown: it depends on a group, a regular expression, a host name or an unread file.
+// Unknown: it depends on a regular expression, a host name, an unread file or a missing fact.
 enum class login_outcome { admitted, unknown, locked_out };
 
 struct login_prediction {
@@ -38,6 +44,10 @@ struct login_prediction {
 // Whether the rules let the client try to authenticate.
 [[nodiscard]] login_prediction predict_login(const std::vector<api::hba_rule>& rules,
                                              const hba_client& client);
+
+// False if the client is admitted however the uncertain rules match.
+[[nodiscard]] bool may_be_locked_out(const std::vector<api::hba_rule>& rules,
+                                     const hba_client& client);
 
 // "host shop app 10.0.0.0/8"
 [[nodiscard]] std::string hba_rule_name(const api::hba_rule& rule);

@@ -18,6 +18,7 @@
 #include "postgres/client/channel_binding.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
+#include "postgres/format/networks.hpp"
 #include "schema/hba_lines.hpp"
 
 namespace repld {
@@ -35,12 +36,42 @@ constexpr const char* local_login_sql = R"(
 SELECT session_user AS role, pg_catalog.current_database() AS database,
   pg_catalog.host(pg_catalog.inet_client_addr()) AS address)";
 
+// As "+name" in a rule sees them: a superuser is not a member of every role.
+constexpr const char* hba_groups_sql = R"(
+WITH RECURSIVE granted (id) AS (
+  SELECT oid FROM pg_catalog.pg_roles WHERE rolname = $1
+  UNION SELECT roleid FROM pg_catalog.pg_auth_members JOIN granted ON member = id)
+SELECT rolname FROM pg_catalog.pg_roles JOIN granted ON oid = id)";
+
 // This node before the change.
 struct hba_survey {
     own_side own{};
     login_tests tests{};
     std::map<std::string, std::vector<hba_client>> logins{};  // that have to work, by description
+    std::set<std::string> untested{};  // the descriptions of the members that cannot try theirs
 };
+
+task<std::optional<std::set<std::string>>> hba_groups_of(postgres::connection& session,
+                                                         std::string role) {
+    std::vector<std::optional<std::string>> parameters{std::move(role)};
+    const auto rows =
+        co_await session.query(hba_groups_sql, std::move(parameters), hba_query_limit);
+    if (!rows || rows->empty()) co_return std::nullopt;
+    std::set<std::string> groups;
+    for (std::size_t i = 0; i < rows->size(); ++i) groups.insert(rows->text(i, "rolname"));
+    co_return groups;
+}
+
+// The list has no loopback interfaces, so it says nothing about their addresses.
+void locate_client(const postgres::interface_list& interfaces, hba_client& client) {
+    if (interfaces.empty() || !postgres::is_ip_address(client.address) ||
+        postgres::is_loopback(client.address))
+        return;
+    client.same_net = std::ranges::any_of(
+        interfaces, [&client](const auto& each) { return each.same_subnet(client.address); });
+    client.same_host = std::ranges::any_of(
+        interfaces, [&client](const auto& each) { return each.address == client.address; });
+}
 
 // For a member that cannot show its address by logging in.
 std::string assumed_address(const member& m) {
@@ -51,23 +82,26 @@ std::string assumed_address(const member& m) {
     return endpoint ? endpoint->host : m.address;
 }
 
-void add_member_logins(const node_services& node, const std::string& database, hba_survey& survey) {
-    const std::string role = node.host.conninfo.remote_role();
-    const bool binding = postgres::requires_binding(node.cluster.own_member().conninfo);
+// `login`: what the members' logins have in common.
+void add_member_logins(const node_services& node, const hba_client& login,
+                       const postgres::interface_list& interfaces, hba_survey& survey) {
     for (const member& m : node.cluster.state()->members) {
         if (m.role != node_role::data) continue;
         const auto found = survey.tests.members.find(m.id);
         const api::logins_response tested =
             found != survey.tests.members.end() ? found->second : api::logins_response{};
-        const std::string address = tested.address.empty() ? assumed_address(m) : tested.address;
+        const std::string who = fmt::format(R"(member "{}")", m.name);
+        if (found == survey.tests.members.end()) survey.untested.insert(who);
+        hba_client client = login;
+        client.address = tested.address.empty() ? assumed_address(m) : tested.address;
+        if (m.id != node.cluster.id()) locate_client(interfaces, client);
         for (const bool replication : {false, true}) {
             const auto probe =
                 tested.probes.find(replication ? api::probe::replication : api::probe::sql);
             // A host need not list itself.
             const bool works = probe != tested.probes.end() && probe->second.ok;
-            if (m.id != node.cluster.id() || works)
-                survey.logins[fmt::format(R"(member "{}")", m.name)].push_back(
-                    {database, role, address, replication, binding});
+            client.replication = replication;
+            if (m.id != node.cluster.id() || works) survey.logins[who].push_back(client);
         }
     }
 }
@@ -90,10 +124,18 @@ task<result<hba_survey>> survey_node(node_services node) {
     std::string database = "repld";
     if (const auto metadata = postgres::conninfo::parse(node.host.conninfo.metadata()))
         database = metadata->get("dbname").value_or(database);
-    for (const std::string& name : {local->text(0, "database"), database})
-        survey.logins["the local repld"].push_back(
-            {name, local->text(0, "role"), local->text(0, "address")});
-    add_member_logins(node, database, survey);
+    hba_client login{database, local->text(0, "role"), local->text(0, "address")};
+    login.groups = co_await hba_groups_of(**session, login.user);
+    for (const std::string& name : {local->text(0, "database"), database}) {
+        login.database = name;
+        survey.logins["the local repld"].push_back(login);
+    }
+    hba_client remote{database, node.host.conninfo.remote_role()};
+    remote.requires_binding = postgres::requires_binding(node.cluster.own_member().conninfo);
+    remote.groups = co_await hba_groups_of(**session, remote.user);
+    const auto interfaces =
+        co_await node.host.disk.run(async::job(postgres::local_interfaces), hba_query_limit);
+    add_member_logins(node, remote, interfaces.value_or(postgres::interface_list()), survey);
     co_return survey;
 }
 
@@ -109,10 +151,14 @@ std::string rule_for(const hba_client& login) {
         fmt::join(split_words(login.replication ? lines.back() : lines.front()), " "));
 }
 
-result<void> check_lockout(const hba_survey& survey, const file_texts& files) {
+// Returns the members whose lockout neither the text nor a login can rule out.
+result<std::set<std::string>> check_lockout(const hba_survey& survey, const file_texts& files) {
     const auto rules = rules_after(survey.own.side, files, survey.own.paths);
+    std::set<std::string> in_doubt;
     for (const auto& [who, logins] : survey.logins)
         for (const hba_client& login : logins) {
+            if (survey.untested.contains(who) && may_be_locked_out(rules, login))
+                in_doubt.insert(who);
             const login_prediction found = predict_login(rules, login);
             if (found.is != login_outcome::locked_out) continue;
             return error{
@@ -124,7 +170,7 @@ result<void> check_lockout(const hba_survey& survey, const file_texts& files) {
                 fmt::format(R"(Add a rule such as "{}" above any that rejects it.)",
                             rule_for(login))};
         }
-    return {};
+    return in_doubt;
 }
 
 // Long files take time, so this runs on a worker.
@@ -171,12 +217,20 @@ task<hba_step_reply> run_hba_source_step(node_services node, api::hba_step_reque
         co_return error{errc::refused, "the authentication files are not valid", *errors + ".",
                         "Fix them before PostgreSQL is restarted."};
     const file_texts unchanged;
-    const auto admitted =
+    const auto in_doubt =
         co_await node.host.disk.run(async::job(check_lockout, *survey, unchanged), hba_plan_limit);
-    if (!admitted) co_return admitted.error();
+    if (!in_doubt) co_return in_doubt.error();
     const api::hba_node response{.node = node.host.config.node.name,
                                  .plan = fingerprint_of(survey->own, unchanged)};
-    if (request.what == hba_step::check) co_return response;
+    if (request.what == hba_step::check) {
+        std::vector<std::string> doubts;
+        for (const std::string& who : *in_doubt)
+            doubts.push_back(
+                fmt::format("pg_hba.conf may lock out {}: that depends on a host name, a regular "
+                            "expression or another file, and it cannot try to log in now",
+                            who));
+        co_return hba_step_reply(response, std::move(doubts));
+    }
     if (request.plan != response.plan) co_return edited_meanwhile();
     const auto reloaded = co_await server.reload(hba_query_limit);
     if (!reloaded) co_return reloaded.error();

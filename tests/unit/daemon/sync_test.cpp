@@ -132,6 +132,32 @@ TEST_CASE("a lockout is predicted only where the text of the rules proves it", "
         CHECK(outcome(text) == unknown);
 }
 
+TEST_CASE("groups and samenet are predicted from the facts about a login", "[sync]") {
+    using enum login_outcome;
+    hba_client member{"repld", "repld", "10.0.0.2", true};
+    member.groups = std::set<std::string>{"repld", "daemons"};
+    member.same_net = true;
+    member.same_host = false;
+    const auto rules = [](const std::string& text) {
+        return hba_rules_from({{"/etc/hba", text}}, "/etc/hba");
+    };
+    const auto outcome = [&](const std::string& text) {
+        return predict_login(rules(text), member).is;
+    };
+    const std::string admits = "host replication repld 10.0.0.0/24 md5\n";
+    CHECK(outcome("host replication +daemons samenet md5\n") == admitted);
+    CHECK(outcome("host replication +staff all md5\n") == locked_out);
+    CHECK(outcome("host replication all samehost md5\n") == locked_out);
+    CHECK(outcome("host replication +daemons all reject\n" + admits) == locked_out);
+    CHECK(outcome("host replication all samenet reject\n" + admits) == locked_out);
+    CHECK(outcome("host replication +staff all reject\n" + admits) == admitted);
+
+    const std::string named = "host replication all db2.example.com ";
+    CHECK(may_be_locked_out(rules(named + "md5\n"), member));
+    CHECK(may_be_locked_out(rules(named + "reject\n" + admits), member));
+    CHECK_FALSE(may_be_locked_out(rules(named + "md5\n" + admits), member));
+}
+
 TEST_CASE("an uncommitted change is undone, except where a file was edited since", "[sync]") {
     const testing::temporary_directory root;
     const auto hba = root.path() / "hba";
