@@ -10,17 +10,21 @@
 
 namespace repld::cli {
 
+// An unset shell variable must not select this node.
+inline CLI::Validator names_a_node() {
+    const auto is_named = [](const std::string& name) {
+        return std::string(name.empty() ? "the name is empty" : "");
+    };
+    return CLI::Validator(is_named, "");
+}
+
 // Like on_parsed(), and adds the option. With it, ask() addresses that member.
 template <class Options, class Run>
 void on_parsed_for_node(CLI::App* app, command& chosen, std::shared_ptr<Options> options, Run run) {
     auto node = std::make_shared<std::string>();
-    // An unset shell variable must not select this node.
-    const auto is_named = [](const std::string& name) {
-        return std::string(name.empty() ? "the name is empty" : "");
-    };
     app->add_option("--node", *node, "run on this member, by name or ID (default: this node)")
         ->type_name("NODE")
-        ->check(CLI::Validator(is_named, ""));
+        ->check(names_a_node());
     app->callback([options = std::move(options), node, run, &chosen] {
         chosen = [options, node, run](session& s) {
             s.node = s.out.node = *node;

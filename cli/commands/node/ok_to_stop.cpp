@@ -8,6 +8,7 @@
 #include "api/reservation.hpp"
 #include "commands/commands.hpp"
 #include "follow.hpp"
+#include "node_option.hpp"
 #include "output/outcome_view.hpp"
 #include "output/text.hpp"
 #include "shared_options.hpp"
@@ -78,7 +79,8 @@ void add_node_ok_to_stop(CLI::App* group, command& chosen) {
         "replctl node ok-to-stop --wait 10min && reboot");
     auto options = std::make_shared<ok_to_stop_options>();
     app->add_option("--node", options->request.node, "the node to ask for; by default this one")
-        ->type_name("NODE");
+        ->type_name("NODE")
+        ->check(names_a_node());
     auto* wait = app->add_option("--wait", options->wait, "wait at most this long for a yes")
                      ->type_name("DURATION");
     auto* reserve = app->add_option("--for", options->reserve,
