@@ -28,31 +28,33 @@
   any_errors_fatal: true
   vars:
     wait: "{{ repld_wait | default('10min') }}"
+    upgrade: "{{ repld_upgrade | default(false) }}"
   tasks:
-    - name: Upgrade the packages
-      when: repld_upgrade | default(false) | bool
+    - name: Prepare the reboot
       block:
         # An upgrade restarts PostgreSQL, and can take longer than the default reservation.
         - name: Wait until the host may be upgraded
           ansible.builtin.command: replctl node ok-to-stop --wait {{ wait }} --for 1h
+          when: upgrade | bool
           changed_when: false
 
         - name: Run apt-get upgrade
           ansible.builtin.shell: apt-get update && apt-get upgrade --yes --with-new-pkgs -o Dpkg::Options::=--force-confold
           environment: {DEBIAN_FRONTEND: noninteractive, LC_ALL: C.UTF-8}
+          when: upgrade | bool
           register: apt
           changed_when: "'Setting up' in apt.stdout"
+
+        - name: Wait until the host may go down
+          ansible.builtin.command: replctl node ok-to-stop --wait {{ wait }}
+          changed_when: false
       rescue:
         - name: Release the reservation
           ansible.builtin.command: replctl node ok-to-stop --release
           changed_when: false
 
         - name: Stop
-          ansible.builtin.fail: {msg: "{{ inventory_hostname }} was not upgraded, and no further host is rebooted."}
-
-    - name: Wait until the host may go down
-      ansible.builtin.command: replctl node ok-to-stop --wait {{ wait }}
-      changed_when: false
+          ansible.builtin.fail: {msg: "{{ inventory_hostname }} was not rebooted, and no further host will be."}
 
     # The shutdown of a primary is a switchover.
     - name: Reboot
