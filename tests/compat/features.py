@@ -112,11 +112,22 @@ def unsent_events(r):
     r.keep_state(standby, "events.json")
 
 
+def routine_work(r):
+    primary, standby = _roles(r)
+    standby.replctl("node", "ok-to-stop", "--wait", "1min", limit=90)
+    r.keep("run/reservation.json", standby.run_dir, "reservation.json")
+    standby.replctl("node", "ok-to-stop", "--release")
+    with open(os.path.join(primary.data, "pg_ident.conf"), "a", encoding="utf-8") as file:
+        file.write("staff alice app\n")
+    primary.replctl("cluster", "hba", "--yes", limit=120)
+    r.keep_written("state", "hba.json")
+
+
 def record(r):
     """`r`: a Recorder with an empty lab."""
     for number in (1, 2):
         r.add(f"n{number}", number, postgres=consumers.SERVER)
     r.add("w", 9, role="witness")
     r.lab.start({**loss.SETTINGS, "slot_failover": "on"})
-    for step in (slots_and_restart, paused_reboot, lost_rows, clone, unfit, unsent_events):
+    for step in (slots_and_restart, routine_work, paused_reboot, lost_rows, clone, unfit, unsent_events):
         step(r)

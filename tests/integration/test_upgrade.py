@@ -45,6 +45,19 @@ def one_by_one(lab, release, *hosts):
     assert record.refused() == [] and record.lost(primary) == []
 
 
+def check_routine_work(lab):
+    """Members of the previous release take no reservations, and must not be an obstacle."""
+    upgraded = [host for host in lab.hosts.values() if installed(host) == NEW]
+    for host in upgraded:
+        host.replctl("node", "ok-to-stop", "--wait", "1min", limit=90)
+        host.replctl("node", "ok-to-stop", "--release")
+    for host in (successor(lab), lab.primary()):
+        upgraded[0].replctl("node", "drain", host.node_name, "--dry-run", limit=90)
+    upgraded[0].replctl("cluster", "parameter", "work_mem=8MB", "jit=off", "--dry-run", limit=120)
+    refused = upgraded[0].replctl("cluster", "hba", "--dry-run", check=False, limit=120)
+    assert refused.code == 2 and "older repld" in refused.err, refused
+
+
 def check_reports(lab):
     versions = {host.name: version(host) for host in lab.hosts.values()}
     for host in lab.hosts.values():
@@ -122,6 +135,7 @@ def test_node_by_node(lab, order):
     primary, rest = [lab.primary()], [successor(lab), lab["n3"], lab["w"]]
     first, last = (primary, rest) if order == "primary_first" else (rest, primary)
     one_by_one(lab, NEW, *first)
+    check_routine_work(lab)
     # Each move changes the primary's release.
     for move in (switch_over, switch_over, fail_over, fail_over):
         move(lab)

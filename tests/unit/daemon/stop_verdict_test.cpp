@@ -2,6 +2,7 @@
 #include "report/whatif/stop_verdict.hpp"
 
 #include "catch.hpp"
+#include "operations/reservation.hpp"
 #include "status_fixture.hpp"
 
 using namespace repld;
@@ -146,4 +147,11 @@ TEST_CASE_METHOD(stop_fixture, "there is no yes without a prediction") {
     CHECK(why_not(9) == reasons{api::stop_reason::operation});
     statuses.erase(1);
     CHECK(why_not(9) == reasons{no_primary});
+}
+
+TEST_CASE("a reservation in format 1 is read, and written as before") {
+    const std::string stored = R"({"boot":"b/7","by":"ann@n1","format":1,"until_ms":900000})";
+    const auto read = api::decode_stored<reservation_record>(stored, "invalid");
+    REQUIRE(read);
+    CHECK(api::encode(*read).dump() == stored);
 }
