@@ -1,17 +1,23 @@
 """HAProxy, keepalived and vip-manager lead clients to the primary, by the health checks and the examples of config/."""
+import contextlib
 import os
 import shutil
+import socket
+import socketserver
 import subprocess
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
 
 import psycopg2
 import pytest
 
 from conftest import LEASE
 from hosts import others
-from lab import processes, settings
+from lab import pooler, processes, settings
 from lab.lab import REPOSITORY, wait_for
-from lab.proxy import READS, WRITES, Proxy
+from lab.proxy import POOLERS, READS, WRITES, Proxy
 
 
 @pytest.fixture
@@ -53,6 +59,54 @@ def read_sessions(standbys):
         if links.setdefault(answers_from(link), link) is not link:
             link.close()
     return links
+
+
+class MockNode(socketserver.StreamRequestHandler):
+    """The third is the primary, and only the second is fit for reads. A session gets the node's address."""
+
+    def handle(self):
+        address, port = self.server.server_address
+        with contextlib.suppress(OSError):
+            if port != settings.HTTP_PORT:
+                self.wfile.write(address.encode())
+                return
+            asks_role = b"/primary" in self.rfile.readline()
+            while self.rfile.readline().strip():
+                pass
+            time.sleep(0.1 if asks_role else 0)
+            self.wfile.write(b"HTTP/1.0 %d -\r\n\r\n" % (200 if address.endswith("3" if asks_role else "2") else 503))
+
+
+class MockServer(socketserver.ThreadingTCPServer):
+    allow_reuse_address = True
+    request_queue_size = 128
+
+
+def test_a_reload_of_haproxy_misleads_no_session(tmp_path):
+    """A new process takes every server for up until it has checked it."""
+    nodes = [SimpleNamespace(number=n, address=f"127.0.0.1{n}", port=5432) for n in (1, 2, 3)]
+    expected = {WRITES: "127.0.0.13", READS: "127.0.0.12", POOLERS: "127.0.0.13"}
+
+    def ask(port):
+        with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), 10) as link:
+            return port, link.recv(32).decode()
+        return port, ""
+    with contextlib.ExitStack() as stack:
+        for node in nodes:
+            for port in (node.port, pooler.PORT, settings.HTTP_PORT):
+                server = stack.enter_context(MockServer((node.address, port), MockNode))
+                threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+                stack.callback(server.shutdown)
+        haproxy = stack.enter_context(Proxy(SimpleNamespace(dir=tmp_path, data_hosts=lambda: nodes)))
+        wait_for(lambda: dict(map(ask, expected)) == expected, 20, "HAProxy has checked all nodes")
+        haproxy.reload()
+        with ThreadPoolExecutor(100) as threads:
+            asked = []
+            for _ in range(60):
+                asked += [threads.submit(ask, port) for port in expected]
+                time.sleep(0.025)
+        # The kernel resets a connection that is queued at the old process's listener when that closes.
+        assert {each.result() for each in asked if each.result()[1]} == set(expected.items())
 
 
 def test_haproxy_follows_the_primary(proxy):
