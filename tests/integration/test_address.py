@@ -135,6 +135,28 @@ def test_sessions_survive_without_repld(lab):
         assert [server_of(each) for each in opened] == before
 
 
+def test_a_slow_login_on_a_primary_without_repld_disconnects_nobody(lab):
+    """The standby knows no leader, and logs in there once per lease."""
+    primary, standby = lab["n1"], lab["n2"]
+    primary.replctl("cluster", "pause")
+    with sessions(pooler_on(standby)) as (session,):
+        primary.stop_daemon()
+        try:
+            holds_for(STALL, lambda: server_of(session) == primary.address, "the session works without repld")
+            postmaster = primary.postmaster()
+            # Each stall is too short for two of those logins, and together they cover a whole interval.
+            for _ in range(2):
+                processes.send(postmaster, signal.SIGSTOP)
+                try:
+                    holds_for(PATIENT_LEASE - 1, lambda: server_of(session) == primary.address, "the session outlasts a stall of logins")
+                finally:
+                    processes.send(postmaster, signal.SIGCONT)
+                holds_for(PATIENT_LEASE + 4, lambda: server_of(session) == primary.address, "the session works afterwards")
+        finally:
+            lab.start_daemon(primary)
+            wait_for(lambda: primary.replctl("cluster", "resume"), 30, "the pause ends")
+
+
 def test_sessions_survive_a_reload_of_haproxy(lab):
     """As after adding a node."""
     with sessions(through(WRITES), through(READS), through(POOLERS)) as opened:

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <utility>
 
 #include "async/delay.hpp"
 #include "node/gather.hpp"
@@ -261,8 +262,10 @@ task<void> pooler_keeper::check() {
     }
     const auto leads = leader();
     if (!leads) co_await check_without_leader();
-    if (leads && cluster_.state() != nullptr)
+    if (leads && cluster_.state() != nullptr) {
         leaderless_check_at_ = platform::boot_now() + cluster_.state()->settings.lease_duration / 2;
+        primary_missed_ = false;
+    }
     if (leads && !switching()) {
         const bool writable = cluster_.view().writable;
         co_await route(*leads);
@@ -343,7 +346,9 @@ task<void> pooler_keeper::check_without_leader() {
     leaderless_check_at_ = now + lease;
     const bool works = co_await accepts_writes(id);
     if (works && shut_) until_ = now - hopeless_after;  // resumes them
-    if (works || !target || leader()) co_return;
+    // One slow login proves little, and repld may be stopped on a healthy primary for hours.
+    const bool confirmed = std::exchange(primary_missed_, !works) || id == cluster_.id();
+    if (works || !confirmed || !target || leader()) co_return;
     for (pooler& each : poolers_) {
         auto stranded = co_await each.databases_routed_to(*target);
         // Only once: libpq tries the next host after a login that times out, but not after an

@@ -70,7 +70,8 @@ private:
     pooler_failures failures_;
     std::optional<switchover_plan> switchover_;  // the last one, until the poolers are routed
     boot_time leaderless_check_at_{};
-    bool shut_ = false;  // the poolers are paused because this node has lost the primary
+    bool primary_missed_ = false;  // the last primary failed the previous such check
+    bool shut_ = false;            // the poolers are paused because this node has lost the primary
 };
 
 }  // namespace repld
