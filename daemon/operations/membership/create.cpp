@@ -92,13 +92,13 @@ std::string about_synchronous_names(const std::string& names, const cluster_sett
     if (settings.synchronous > 0)
         return fmt::format(
             "synchronous_standby_names is '{}' and stays in force until standbys have joined and "
-            "caught up; until then, no other node can be promoted. After that, commits wait for {} "
-            "of them{}",
+            "caught up; until then, no other node can be promoted. After that, {} of them must "
+            "confirm each commit{}",
             names, settings.synchronous,
-            settings.strict ? "" : ", but only for degrade_delay if none responds (strict is off)");
+            settings.strict ? "" : ", unless none responds for degrade_delay (strict is off)");
     return fmt::format(
         "synchronous_standby_names is '{}' and is left to you, so \"synchronous\" is 0; "
-        "commits wait for those standbys, and after a failover the new primary's own configuration "
+        "those standbys confirm commits, and after a failover the new primary's own configuration "
         "applies. To let repld manage the list, run \"replctl cluster settings synchronous 1\"",
         names);
 }

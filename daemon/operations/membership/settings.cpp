@@ -65,7 +65,7 @@ task<api::reply<api::settings_response>> run_settings(const node_services& node,
         request, find_setting(before, request.key).value, find_setting(*after, request.key).value);
     if (before.synchronous > 0 && after->synchronous == 0)
         reply.notices.emplace_back(
-            "commits wait for no standby, so a failover can lose acknowledged commits");
+            "no standby confirms commits, so a failover can lose acknowledged commits");
     cluster_state next = *cluster.state();
     next.settings = *after;
     for (const placement_gap& gap : topology_gaps(next)) reply.notices.push_back(gap.text);
