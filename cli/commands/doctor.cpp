@@ -38,7 +38,10 @@ void show_findings(const session& s, const api::doctor_response& answer, bool al
         if (f.severity == severity_level::ok && !all) continue;
         const std::string node = printable(f.node.value_or("cluster"));
         const std::string check = printable(f.check.name());
-        rows.add({node, check, {verdict_word(f), verdict_tint(f.verdict())}, printable(f.text)});
+        rows.add({node,
+                  check,
+                  {verdict_word(f), verdict_tint(f.verdict())},
+                  s.out.in_context(printable(f.text))});
         if (f.accepted) continue;
         if (!f.detail.empty())
             hints += fmt::format("DETAIL: {}, {}: {}\n", node, check, printable(f.detail));

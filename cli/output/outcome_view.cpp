@@ -16,8 +16,11 @@ table check_table(const session& s, const json& result) {
         const tint shade = verdict == "ok"        ? tint::good
                            : verdict == "warning" ? tint::doubtful
                                                   : tint::bad;
-        std::vector<cell> row{text_of(check, "check"), {verdict, shade}, text_of(check, "finding")};
-        if (s.out.format == output_format::as_csv) row.emplace_back(text_of(check, "hint"));
+        const bool csv = s.out.format == output_format::as_csv;
+        const std::string finding = text_of(check, "finding");
+        std::vector<cell> row{
+            text_of(check, "check"), {verdict, shade}, csv ? finding : s.out.in_context(finding)};
+        if (csv) row.emplace_back(text_of(check, "hint"));
         rows.add(std::move(row));
     }
     return rows;
@@ -61,7 +64,8 @@ void show_outcome(const session& s, const json& result) {
         case output_format::as_table: break;
     }
     s.out.print(s.out.in_context(text_of(result, "text")) + "\n");
-    for (const auto& step : array_of(result, "steps")) s.out.print("  - " + text_of(step) + "\n");
+    for (const auto& step : array_of(result, "steps"))
+        s.out.print("  - " + s.out.in_context(text_of(step)) + "\n");
 }
 
 void show_consequences(const session& s, const json& result) {

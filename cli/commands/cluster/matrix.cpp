@@ -84,7 +84,7 @@ exit_code run_matrix(session& s) {
         case output_format::as_table: {
             s.out.print(matrix_table(*answer));
             const std::string below = remarks(*answer, s.out.stdout_colours);
-            if (!below.empty()) s.out.print("\n" + below);
+            if (!below.empty()) s.out.print("\n" + s.out.in_context(below));
             break;
         }
     }

@@ -101,7 +101,7 @@ exit_code run_slots(session& s) {
                                 printable(answer->primary)));
     } else {
         s.out.print(slot_table(*answer));
-        s.out.print(slot_legend(*answer));
+        s.out.print(s.out.in_context(slot_legend(*answer)));
     }
     if (s.out.format == output_format::as_table) s.out.print_wrapped(risk_notes(*answer));
     return code;

@@ -137,7 +137,7 @@ exit_code run_node_status(session& s, api::no_fields) {
         if (s.out.format == output_format::as_csv)
             rows.add({name, value});
         else
-            s.out.print(fmt::format("{:<17}{}\n", name + ":", value));
+            s.out.print(fmt::format("{:<17}{}\n", name + ":", s.out.in_context(value)));
     }
     if (s.out.format == output_format::as_csv) s.out.print(rows);
     return code;
