@@ -96,6 +96,7 @@ def test_before_during_and_after_a_failover(trio, browser, long_lease):
     assert nodes.count("PostgreSQL 1") == 3 and nodes.count("repld ") == 4, nodes
     assert browser.ask("document.querySelector('table').offsetWidth") > 0.9 * DESKTOP
     assert count(browser, ".stale") == 0
+    assert browser.text("count") != "Show all 0"
     capture(browser, "before")
 
     trio.network.cut(old.name)
@@ -113,7 +114,7 @@ def test_before_during_and_after_a_failover(trio, browser, long_lease):
     assert count(browser, "#events .major") and count(browser, "#events .step")
     visible = "[...document.querySelectorAll('#events .step')].filter(step => step.offsetHeight > 0).length"
     assert browser.ask(visible) == 0
-    browser.resize(DESKTOP, 700)
+    browser.resize(DESKTOP, 680)
     capture(browser, "after")
     browser.ask("document.getElementById('all').click()")
     assert browser.ask(visible) > 0
