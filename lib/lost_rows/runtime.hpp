@@ -15,6 +15,7 @@ END $$;
 // Each line is loaded as it is: a script contains no control character.
 inline constexpr const char* script_loader = R"(BEGIN; SET LOCAL session_replication_role = replica;
 CREATE TEMP TABLE script (n bigint GENERATED ALWAYS AS IDENTITY, line text);
+ALTER TABLE pg_temp.script ALTER line SET STORAGE EXTERNAL;
 COPY pg_temp.script (line) FROM STDIN (FORMAT csv, QUOTE E'\x01', DELIMITER E'\x02');
 )";
 
@@ -104,13 +105,16 @@ END $$;
 CREATE TEMP TABLE reused_ids (numbering int, id bigint, PRIMARY KEY (numbering, id));
 CREATE PROCEDURE pg_temp.find_reused_ids(numbering int, table_name text, column_name name,
   lowest bigint, highest bigint, since xid) LANGUAGE plpgsql AS $$
-DECLARE rel regclass := to_regclass(table_name);
+DECLARE rel regclass := to_regclass(table_name); query text;
 BEGIN
   IF rel IS NULL THEN RETURN; END IF;
-  PERFORM set_config('search_path', pg_temp.function_path(), true);
-  EXECUTE format('INSERT INTO pg_temp.reused_ids SELECT DISTINCT $1, t.%1$I FROM %2$s t '
+  query := format('INSERT INTO pg_temp.reused_ids SELECT DISTINCT $1, t.%1$I FROM %2$s t '
     'WHERE t.%1$I BETWEEN $2 AND $3 AND ($4::text = ''0'' OR age(t.xmin) <= age($4))',
-    column_name, coalesce(pg_partition_root(rel), rel)) USING numbering, lowest, highest, since;
+    column_name, coalesce(pg_partition_root(rel), rel));
+  EXECUTE query USING numbering, lowest, highest, since;
+EXCEPTION WHEN undefined_object OR undefined_function OR undefined_table THEN
+  PERFORM set_config('search_path', pg_temp.function_path(), true);
+  EXECUTE query USING numbering, lowest, highest, since;
 END $$;
 )";
 
@@ -138,7 +142,8 @@ END $$;
 )";
 
 // The cost of note() makes it the last condition, so that it sees only the row that changes. Lock
-// waits are shorter than deadlock_timeout: the script gives way, not the application.
+// waits are shorter than deadlock_timeout: the script gives way, not the application. A long
+// statement is trimmed as bytes: on text, that takes 12 bytes of memory for each character.
 inline constexpr const char* script_runner =
     R"(
 CREATE FUNCTION pg_temp.note(old_row text, old_xmin xid) RETURNS boolean
@@ -151,6 +156,7 @@ CREATE FUNCTION pg_temp.apply(statements text[]) RETURNS void LANGUAGE plpgsql A
 DECLARE
   statement text; found_rows bigint; is_insert boolean; changed oid; tuple tid; c record;
   rels oid[] := '{}'; tuples tid[] := '{}'; old_rows text[] := '{}';
+  charset name := getdatabaseencoding();
 BEGIN
   FOREACH statement IN ARRAY statements LOOP
     is_insert := starts_with(statement, 'INSERT');
@@ -158,9 +164,9 @@ BEGIN
     IF starts_with(statement, 'SELECT') THEN
       EXECUTE statement;
     ELSE
-      EXECUTE concat(rtrim(statement, '; '), CASE WHEN NOT is_insert
-        THEN ' AND pg_temp.note(ROW(t.*)::text, t.xmin)' END, ' RETURNING tableoid, ctid')
-        INTO changed, tuple;
+      EXECUTE concat(convert_from(btrim(convert_to(statement, charset), '; '), charset),
+        CASE WHEN NOT is_insert THEN ' AND pg_temp.note(ROW(t.*)::text, t.xmin)' END,
+        ' RETURNING tableoid, ctid') INTO changed, tuple;
     END IF;
     GET DIAGNOSTICS found_rows = ROW_COUNT;
     IF found_rows <> 1 THEN RAISE 'the data is not as expected by %', left(statement, 200); END IF;
@@ -280,7 +286,11 @@ BEGIN
   END IF;
   recent := substr(done, start + 1, span);
   SELECT count(*) INTO commented_out FROM pg_temp.script WHERE starts_with(line, '-- BEGIN;');
-  FOR next_line IN SELECT ltrim(line) FROM pg_temp.script WHERE line !~ '^\s*(--|$)' ORDER BY n LOOP
+  FOR next_line IN SELECT CASE WHEN starts_with(line, ' ') THEN ltrim(line) ELSE line END
+    FROM pg_temp.script WHERE CASE WHEN starts_with(line, '--') THEN false
+      WHEN ascii(left(line, 1)) BETWEEN ascii('A') AND ascii('Z') THEN true
+      ELSE line !~ '^\s*(--|$)' END ORDER BY n
+  LOOP
     IF uncommitted >= 50 OR (uncommitted > 0 AND clock_timestamp() > due) THEN
       CALL pg_temp.record_recent(repld_role, record_name, start, recent, partly);
       COMMIT; uncommitted := 0;
