@@ -24,6 +24,7 @@ WHERE attrelid = {} AND attnum > 0 AND NOT attisdropped AND attgenerated = ''
 [[nodiscard]] inline row_values parse_record(const db_text& literal, std::size_t count) {
     row_values values(1);
     const std::string& text = literal.bytes;
+    const auto is_plain = [](char c) { return c != ',' && c != '"' && c != '\\'; };
     bool quoted = false;
     for (std::size_t i = 1; i + 1 < text.size(); ++i) {
         if (text[i] == ',' && !quoted) {
@@ -33,10 +34,13 @@ WHERE attrelid = {} AND attnum > 0 AND NOT attisdropped AND attgenerated = ''
         std::optional<db_text>& value = values.back();
         if (!value) value.emplace();
         const bool escape = text[i] == '\\' || (quoted && text[i] == '"' && text[i + 1] == '"');
-        if (escape || text[i] != '"')
-            value->bytes += text[escape ? ++i : i];
-        else
+        if (!escape && text[i] == '"') {
             quoted = !quoted;
+            continue;
+        }
+        const std::size_t first = escape ? ++i : i;
+        while (i + 2 < text.size() && is_plain(text[i + 1])) ++i;
+        value->bytes.append(text, first, i + 1 - first);
     }
     values.resize(count);
     return values;

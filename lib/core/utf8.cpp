@@ -18,8 +18,14 @@ std::optional<utf8_character> first_character(std::string_view text) {
 }
 
 bool is_utf8(std::string_view bytes) {
-    while (const auto next = first_character(bytes)) bytes.remove_prefix(next->bytes);
-    return bytes.empty();
+    const char* const end = bytes.data() + bytes.size();
+    for (const char* next = bytes.data(); next != end;) {
+        if (static_cast<unsigned char>(*next) < 0x80)
+            ++next;
+        else if (!boost::nowide::utf::is_valid_codepoint(utf8_traits::decode(next, end)))
+            return false;
+    }
+    return true;
 }
 
 // Boost's own conversion also drops the byte after an invalid one, even a quote or a line feed.

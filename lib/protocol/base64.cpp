@@ -3,12 +3,19 @@
 #include <openssl/evp.h>
 
 #include <algorithm>
+#include <array>
 
 namespace repld::protocol {
 namespace {
 
 constexpr std::string_view base64_letters =
     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+
+constexpr auto base64_alphabet = [] {
+    std::array<bool, 256> has{};
+    for (const char c : base64_letters) has.at(static_cast<unsigned char>(c)) = true;
+    return has;
+}();
 
 const unsigned char* octets(std::string_view text) {
     return reinterpret_cast<const unsigned char*>(text.data());
@@ -26,7 +33,9 @@ std::string to_base64(std::string_view bytes) {
 
 std::optional<std::string> from_base64(std::string_view text) {
     // OpenSSL ignores white space and counts the padding as bytes.
-    const auto letters = std::min(text.find_first_not_of(base64_letters), text.size());
+    const auto is_letter = [](char c) { return base64_alphabet[static_cast<unsigned char>(c)]; };
+    const auto letters =
+        static_cast<std::size_t>(std::ranges::find_if_not(text, is_letter) - text.begin());
     const auto padding = text.size() - letters;
     if (text.size() % 4 != 0 || padding > 2 ||
         text.substr(letters) != std::string_view("==").substr(0, padding))

@@ -115,7 +115,8 @@ void drop_duplicates(std::vector<lost_incident>& incidents) {
 
 // One line. JSON allows DEL and the C1 controls in a string, but a terminal may act on them.
 std::string terminal_safe_json(const json& value) {
-    const std::string text = value.dump(-1, ' ', false, json::error_handler_t::replace);
+    std::string text = value.dump(-1, ' ', false, json::error_handler_t::replace);
+    if (!text.contains('\xC2') && !text.contains('\x7F')) return text;
     std::string safe;
     for (std::size_t i = 0; i < text.size(); ++i) {
         const bool c1 = text[i] == '\xC2' && static_cast<unsigned char>(text[i + 1]) < 0xA0;
@@ -144,11 +145,11 @@ json version_json(const api::lost_table& table, const std::optional<api::db_text
 
 json row_json(const api::lost_table& table, const api::lost_row& row) {
     json object = api::encode(table.name);
-    object.update({{"operation", api::encode(row.operation)},
-                   {"xid", row.xid},
-                   {"committed_at", row.committed_at},
-                   {"old", version_json(table, row.before)},
-                   {"new", version_json(table, row.after)}});
+    object["operation"] = api::encode(row.operation);
+    object["xid"] = row.xid;
+    object["committed_at"] = row.committed_at;
+    object["old"] = version_json(table, row.before);
+    object["new"] = version_json(table, row.after);
     return object;
 }
 
@@ -170,9 +171,10 @@ void print_incident_json(const session& s, const lost_incident& incident,
     std::string text = terminal_safe_json(head);
     text.back() = ',';
     s.out.print(text + "\"rows\":[");
-    for (const api::lost_row& row : rows)
-        s.out.print(fmt::format("{}\n{}", &row == &rows.front() ? "" : ",",
-                                terminal_safe_json(row_json(summary.tables[row.table], row))));
+    for (const api::lost_row& row : rows) {
+        s.out.print(&row == &rows.front() ? "\n" : ",\n");
+        s.out.print(terminal_safe_json(row_json(summary.tables[row.table], row)));
+    }
     s.out.print("]}");
 }
 

@@ -2,6 +2,7 @@
 #include "features/lost_rows/lost_commands.hpp"
 
 #include "api/lost.hpp"
+#include "api/lost_values.hpp"
 #include "catch.hpp"
 #include "fake_services.hpp"
 
@@ -59,4 +60,12 @@ TEST_CASE("lost rows: bytes that are not UTF-8 survive JSON") {
         const json sent = json::parse(api::encode(api::db_text{bytes}).dump());
         CHECK(api::decode<api::db_text>(sent).value().bytes == bytes);
     }
+}
+
+TEST_CASE("a record literal is split at the commas outside quotes") {
+    const std::string literal = R"((12,"a, ""b"" \\c",,"",last))";
+    const api::row_values expected{api::db_text{"12"}, api::db_text{R"(a, "b" \c)"}, std::nullopt,
+                                   api::db_text{""}, api::db_text{"last"}};
+    const bool same = api::parse_record({literal}, expected.size()) == expected;
+    CHECK(same);
 }
