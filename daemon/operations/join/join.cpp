@@ -477,28 +477,35 @@ task<void> await_voters(cluster_service& cluster, const request_context& call) {
     co_await cluster.changes.until(settled, platform::boot_now() + limit);
 }
 
-// The link is measured by pings, and the first answer may take one ping interval. A quick reply
-// shows that there is nothing to wait for.
+bool may_delay_commits(const cluster_service& cluster) {
+    const cluster_state* const state = cluster.state();
+    const member* const own = cluster.find(cluster.id());
+    return own != nullptr && state->settings.synchronous > 0 && own->may_be_synchronous() &&
+           own->id != state->leader;
+}
+
+// The link is measured by pings, and the first answer may take one ping interval. A short link is
+// never measured, but one quick reply reveals it. A slow reply may only mean that a host is busy.
 task<void> await_round_trip(const join_context& ctx) {
     const node_id leader = ctx.cluster.leader();
     const auto is_measured = [&] {
         return ctx.cluster.core().speeds().round_trip(leader) != duration::zero();
     };
-    if (leader == 0 || leader == ctx.cluster.id() || is_measured()) co_return;
-    const boot_time asked = platform::boot_now();
-    const boot_time deadline = asked + 4 * ctx.cluster.interval();
-    co_await ctx.peers.refresh_status(leader, deadline - asked);
-    if (platform::boot_now() - asked >= pace::long_link)
-        co_await ctx.cluster.changes.until(is_measured, deadline);
+    if (leader == 0 || leader == ctx.cluster.id() || !may_delay_commits(ctx.cluster)) co_return;
+    const boot_time deadline = platform::boot_now() + 4 * ctx.cluster.interval();
+    while (!is_measured()) {
+        const boot_time asked = platform::boot_now();
+        if (asked >= deadline) break;
+        co_await ctx.peers.refresh_status(leader, deadline - asked);
+        if (platform::boot_now() - asked < pace::long_link) break;
+    }
 }
 
 // Nothing if the link is short, or commits never wait for this node.
 std::optional<std::string> describe_commit_cost(const join_context& ctx) {
+    if (!may_delay_commits(ctx.cluster)) return std::nullopt;
     const cluster_state* const state = ctx.cluster.state();
     const member* const own = ctx.cluster.find(ctx.cluster.id());
-    if (own == nullptr || state->settings.synchronous == 0 || !own->may_be_synchronous() ||
-        own->id == state->leader)
-        return std::nullopt;
     const auto trip = ctx.cluster.core().speeds().round_trip(state->leader);
     if (trip == duration::zero()) return std::nullopt;
     const auto others = std::ranges::count_if(state->members, [&](const member& m) {
