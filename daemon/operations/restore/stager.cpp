@@ -37,7 +37,8 @@ namespace {
 constexpr duration restore_limit = std::chrono::hours(48);
 constexpr duration restore_disk_limit = std::chrono::seconds(10);
 constexpr duration appears_within = std::chrono::seconds(10);
-constexpr duration restore_poll_interval = std::chrono::milliseconds(500);
+constexpr duration restore_poll_least = std::chrono::milliseconds(50);
+constexpr duration restore_poll_most = std::chrono::milliseconds(500);
 constexpr int default_staging_port = 7433;
 
 // "... restore file /x/base/1/1259 (88KB, 45.2%) checksum ..."
@@ -301,9 +302,10 @@ task<result<postgres::control_data>> restore_stager::verify_and_configure(stagin
 
 task<result<staging_status>> restore_stager::wait_for_target(staging_server s,
                                                              progress_reporter& progress) {
-    const boot_time deadline = platform::boot_now() + restore_limit;
+    const boot_time begun = platform::boot_now();
+    const boot_time deadline = begun + restore_limit;
     // pg_ctl returns before there is a sign of the postmaster.
-    const boot_time appears = platform::boot_now() + appears_within;
+    const boot_time appears = begun + appears_within;
     bool has_run = false;
     while (platform::boot_now() < deadline && !cancelled_) {
         const auto seen = co_await observe_staging_server(disk_, s);
@@ -314,7 +316,9 @@ task<result<staging_status>> restore_stager::wait_for_target(staging_server s,
         report(progress, "replay",
                fmt::format("replaying WAL{}",
                            (seen && !seen->recovers.empty() ? ": " + seen->recovers : "")));
-        co_await async::delay(restore_poll_interval);
+        const duration waited = platform::boot_now() - begun;
+        const duration pause = std::clamp(waited / 10, restore_poll_least, restore_poll_most);
+        co_await async::delay(pause);
     }
     co_return error{errc::timed_out, fmt::format("the restored server did not reach {} in time",
                                                  describe(s.target))};
