@@ -96,6 +96,14 @@ void add_standbys(import::patroni_cluster& cluster, const postgres::row_set& row
     }
 }
 
+// Only their arguments depend on Patroni's version, and Patroni is slow to print it.
+bool has_callbacks(const import::patroni_cluster& cluster) {
+    for (const import::patroni_member& each : cluster.members)
+        for (const auto& [path, entry] : each.conf.with_dynamic(cluster.dynamic).entries())
+            if (path.starts_with("postgresql.callbacks")) return true;
+    return false;
+}
+
 task<void> find_patroni_version(import::patroni_cluster& cluster) {
     process::command version({"patroni", "--version"});
     const auto said = co_await process::run_command(std::move(version), patroni_ask_limit);
@@ -107,7 +115,8 @@ task<void> find_patroni_version(import::patroni_cluster& cluster) {
 }
 
 task<void> survey_patroni(import::patroni_cluster& cluster, bool members_known) {
-    if (cluster.major_version == 0) co_await find_patroni_version(cluster);
+    if (cluster.major_version == 0 && has_callbacks(cluster))
+        co_await find_patroni_version(cluster);
     const as_owner owner(cluster.members.front().conf.text("postgresql.data_dir"));
     const auto opened = co_await open_local(cluster);
     result<postgres::row_set> rows = error{errc::refused, "this server is a standby"};
