@@ -99,6 +99,23 @@ def test_small_rows_are_saved_before_large_ones(lab):
     assert {table["table"]: table["inserted"] + table["deleted"] for table in incident["tables"]} == {"early": len(early), "late": 120}
 
 
+def test_small_rows_are_kept_when_large_ones_run_out_of_time(lab):
+    primary = lab.primary()
+    primary.sql("create table slow (id int primary key, body numeric[]); alter table slow alter body set storage external;"
+                "create table swift (id int primary key)")
+    primary.replctl("cluster", "settings", "lost_rows_timeout", "15s")
+    loss = Loss(lab, PATIENCE)
+    # Each takes 4 kB on disk, and 39 MB as text.
+    loss.old.sql("insert into slow select generate_series(1, 1000), array_fill(1e131000, array[300])", deadline=60)
+    loss.old.sql("insert into swift select generate_series(1, 100)")
+    loss.fail_over()
+    loss.rejoin()
+    loss.new.replctl("cluster", "settings", "lost_rows_timeout", "5min")
+    listed = loss.new.replctl("cluster", "lost").out
+    assert re.search(r"public\.swift +\| 100 ", listed) and "not read within lost_rows_timeout" in listed, listed
+    assert "interrupted" not in listed
+
+
 def test_many_tables_share_their_queries(lab, counted):
     tables = [f"t{number}" for number in range(150)]
     lab.primary().sql("create role tenant;" + "".join(f"create table {name} (id int primary key, n text);"
