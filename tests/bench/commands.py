@@ -19,8 +19,8 @@ from bench.commands_table import markdown, read_rows  # noqa: E402
 from lab import sandbox  # noqa: E402
 from lab.lab import find_program  # noqa: E402
 
-PARTS = {"cluster": commands_cluster.measure, "data": commands_data.measure, "lost": commands_lost.measure,
-         "imports": commands_install.imports, "setup": commands_install.setup}
+PARTS = {"cluster": commands_cluster.measure, "data": commands_data.measure, "upgrade": commands_data.upgrade,
+         "lost": commands_lost.measure, "imports": commands_install.imports, "setup": commands_install.setup}
 
 
 def run_part(part, size, rows):

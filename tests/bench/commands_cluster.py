@@ -14,7 +14,8 @@ ROUTES = ("/primary", "/replica", "/read-only", "/leader", "/synchronous", "/asy
           "/events", "/failover", "/metrics", "/patroni", "/config", "/history", "/v2/keys/service/main/leader")
 # Each changes one small value on all members.
 CHANGES = ("cluster pause", "cluster resume", "cluster settings failover_limit off", "node set n2 priority=90", "node voter n2 on",
-           "node drain n2", "node undrain n2", "node ok-to-stop --node n2", "node ok-to-stop --node n2 --release", "primary register")
+           "node drain n2", "node undrain n2", "node ok-to-stop --node n2", "node ok-to-stop --node n2 --release", "primary register",
+           "standby switchover --to n2 --at +1h", "cluster abort", "node adopt --yes")
 
 
 def create_tables(host, count, statements="create table t%s (id int primary key, n int)"):
@@ -124,6 +125,8 @@ def _roles(meter, lab):
         primary = lab.wait_healthy(120)
     standby = n2 if primary is n1 else n1
     meter.command(standby, "standby switchover", ("a restart and a promotion", switch))
+    primary = lab.wait_healthy(120)
+    meter.command(primary, f"node prepare-stop --pid {primary.postmaster()}", ("a restart and a promotion", switch), name="`node prepare-stop`")
     old = lab.wait_healthy(120)
     new = n2 if old is n1 else n1
     query = "`psql`: one query", psql(old, "select 1")

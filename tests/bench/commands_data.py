@@ -1,9 +1,11 @@
-"""The commands that copy the data: joining, cloning, and restoring with pgBackRest."""
+"""The commands that copy the data: joining, cloning, restoring with pgBackRest, and a major upgrade."""
 import os
 import shutil
 
+from bench import major
+from bench.commands_cluster import create_tables
 from bench.commands_meter import PATIENCE, psql, seconds_of
-from lab import settings
+from lab import settings, versions
 from lab.lab import Lab, wait_for
 
 ROWS_PER_MB = 1000
@@ -114,3 +116,27 @@ def measure(meter, sizes):
             if restores:
                 _restore(meter, lab, tool)
             _shrink(meter, lab, query)
+
+
+def upgrade(meter, sizes):
+    version, folder = versions.programs(least=versions.under_test() + 1)
+    for meter.size in sizes:
+        with Lab("upgrade") as meter.lab:
+            lab = meter.lab
+            for number in (1, 2):
+                lab.add(f"n{number}", number, postgres={"unix_socket_directories": f"'{os.path.join(lab.dir, f'n{number}', 'run')}'"})
+            lab.add("w", 9, role="witness")
+            primary = lab["n1"]
+            _start_primary(lab, meter.size, None)
+            create_tables(primary, meter.size.tables)
+            primary.stop_server()
+            floor = "`pg_upgrade --link`", major.pg_upgrade_alone(primary, folder, version)
+            primary.start_server()
+            for host in lab.hosts.values():
+                lab.start_daemon(host)
+            lab.create("n1")
+            for name in ("n2", "w"):
+                lab.join(lab[name], primary)
+            lab.wait_healthy(PATIENCE)
+            for option in (" --dry-run", ""):
+                meter.command(primary, f"cluster upgrade --to {version} --bin-directory {folder}{option}", floor, name=f"`cluster upgrade{option}`")

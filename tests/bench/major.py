@@ -25,7 +25,7 @@ def _fill(host, megabytes):
     host.sql("checkpoint", deadline=600)
 
 
-def _alone(host, folder, version):
+def pg_upgrade_alone(host, folder, version):
     """Seconds of pg_upgrade --link, with both servers stopped. The data are a copy."""
     old, new = os.path.join(host.dir, "copy"), os.path.join(host.dir, "copy-new")
     host.run("cp", "-a", host.data, old, limit=1200)
@@ -54,7 +54,7 @@ def upgrade(lab, report, arguments):
     _fill(primary, arguments.megabytes)
     report.title(f"major upgrade: PostgreSQL {before} to {version}, {TABLES} tables, {arguments.megabytes} MB")
     primary.stop_server()
-    alone = _alone(primary, folder, version)
+    alone = pg_upgrade_alone(primary, folder, version)
     primary.start_server()
     for host in lab.hosts.values():
         lab.start_daemon(host)
