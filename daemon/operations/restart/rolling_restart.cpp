@@ -37,7 +37,8 @@ constexpr duration restart_journal_limit = std::chrono::seconds(30);
 constexpr duration restart_checkpoint_limit = std::chrono::minutes(10);
 // A step that takes longer is reported as a problem.
 constexpr duration restart_step_limit = std::chrono::minutes(5);
-constexpr duration standby_poll_interval = std::chrono::milliseconds(200);
+constexpr duration standby_poll_least = std::chrono::milliseconds(30);
+constexpr duration standby_poll_most = std::chrono::milliseconds(200);
 // Counts from the last progress of a standby's replay (R42).
 constexpr duration standby_stall_limit = std::chrono::seconds(60);
 
@@ -159,7 +160,8 @@ node_set rolling_restart::streaming_standbys() const {
 task<result<void>> rolling_restart::wait_for_standbys(node_id catching_up) {
     co_await node_.server->observe();
     const lsn wal_end = node_.server->last().wal_end;
-    boot_time deadline = platform::boot_now() + standby_stall_limit;
+    const boot_time begun = platform::boot_now();
+    boot_time deadline = begun + standby_stall_limit;
     std::map<node_id, lsn> replayed;
     for (;;) {
         for (const node_id id : expected_) co_await node_.peers.refresh_status(id, look_limit);
@@ -194,7 +196,9 @@ task<result<void>> rolling_restart::wait_for_standbys(node_id catching_up) {
         if (obstacle.empty()) break;
         if (platform::boot_now() >= deadline) co_return error{errc::timed_out, obstacle, reason};
         report(fmt::format("waiting because {}", obstacle));
-        co_await async::delay(standby_poll_interval);
+        const duration waited = platform::boot_now() - begun;
+        const duration pause = std::clamp(waited / 10, standby_poll_least, standby_poll_most);
+        co_await async::delay(pause);
     }
     co_await await_synchronous_standbys(node_);
     co_return check_may_continue();
