@@ -98,7 +98,8 @@ private:
     table table_of(const std::vector<api::event_entry>& events) {
         table rows({"Node ID", fmt::format("{:{}}", "Name", name_width_),
                     fmt::format("{:{}}", "Event", event_width_), "OK", "Timestamp", "Details"});
-        rows.may_drop({"Node ID"});
+        // Every page must have the columns of the header.
+        if (is_first_ && events.size() < page_least) rows.may_drop({"Node ID"});
         for (const api::event_entry& e : events) {
             rows.add({fmt::to_string(e.node), e.node_name, e.event,
                       e.successful ? cell("t") : cell("f", tint::bad), e.time, e.details});
