@@ -16,7 +16,8 @@ namespace {
 std::pair<unsigned, unsigned> release_of(std::string_view version) {
     const char* const end = version.data() + version.size();
     std::pair<unsigned, unsigned> release;
-    const auto [dot, failure] = std::from_chars(version.data(), end, release.first);
+    const auto [dot, failure] =
+        std::from_chars(version.data(), version.data() + version.size(), release.first);
     if (failure != std::errc{} || dot == end || *dot != '.' ||
         std::from_chars(dot + 1, end, release.second).ec != std::errc{})
         return {};

@@ -348,6 +348,7 @@ task<result<std::vector<std::string>>> unsaved_tables_of(postgres::connection& s
     const auto rows = co_await session.query_simple(std::move(sql), postgres::until(deadline));
     if (!rows) co_return rows.error();
     std::vector<std::string> found;
+    found.reserve(rows->size());
     for (std::size_t i = 0; i < rows->size(); ++i) found.push_back(rows->text(i, "item"));
     co_return found;
 }

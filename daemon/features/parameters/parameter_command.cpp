@@ -118,6 +118,7 @@ private:
     [[nodiscard]] const std::string& name(std::size_t p) const { return request_.settings[p].name; }
     [[nodiscard]] std::vector<std::string> names() const {
         std::vector<std::string> all;
+        all.reserve(count());
         for (std::size_t p = 0; p < count(); ++p) all.push_back(name(p));
         return all;
     }

@@ -400,8 +400,8 @@ task<result<rewind_outcome>> run_pg_rewind_relayed(local_server& server,
     if (!listener) co_return listener.error();
     relay_protocol::acceptor acceptor(co_await asio::this_coro::executor);
     boost::system::error_code failed;
-    acceptor.assign(relay_protocol(), (*listener)->socket.get(), failed);
-    if (failed) co_return platform::os_error("could not watch a socket", failed.value());
+    if (acceptor.assign(relay_protocol(), (*listener)->socket.get(), failed))
+        co_return platform::os_error("could not watch a socket", failed.value());
     static_cast<void>((*listener)->socket.release());
 
     program_conninfo relay;

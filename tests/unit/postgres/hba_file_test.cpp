@@ -5,6 +5,7 @@
 
 #include "../process/temporary_directory.hpp"
 #include "catch.hpp"
+#include "postgres/format/debian_cluster.hpp"
 #include "postgres/format/networks.hpp"
 #include "postgres/format/setup_lines.hpp"
 #include "postgres/format/tls_files.hpp"
