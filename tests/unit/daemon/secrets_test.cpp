@@ -130,6 +130,7 @@ TEST_CASE("both cluster keys are accepted until all nodes have the new one") {
     CHECK(restarted.key_called(former).has_value());
     CHECK_FALSE(restarted.accept_only(before).has_value());
     REQUIRE(restarted.accept_only(*made).has_value());
-    CHECK_FALSE(restarted.key_called(former).has_value());
+    CHECK(restarted.accepted_keys() == std::vector{next});
+    CHECK(restarted.is_retired(former));  // R60
     CHECK(restarted.key_called(next).has_value());
 }

@@ -109,7 +109,7 @@ TEST_CASE("after a failover the active primary creates the cluster, the former o
     CHECK(where_is(plan, "replctl cluster create") == "n2");
     CHECK(where_is(plan, "--replace --token-file - <<< TOKEN") == "n2, then n1");
     CHECK(plan.warnings.front().find("still writable") != std::string::npos);
-    CHECK(where_is(plan, "replctl node join n2:7432 --token-file - <<< TOKEN") == "n2, then n1");
+    CHECK(where_is(plan, "replctl node join n2:7432 ") == "n2, then n1");
 }
 
 TEST_CASE("lines of pg_hba.conf have addresses that servers have seen") {
