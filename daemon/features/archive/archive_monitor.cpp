@@ -326,7 +326,8 @@ void archive_monitor::note_doubt(api::segment_range before, postgres::segment_nu
     const api::segment_range doubted =
         doubt_.see(before, ledger.waiting, current, keeper_.archiver().facts().failures,
                    !facts_.stuck_on.empty(), platform::boot_now());
-    const bool can_verify = node_.server->last().has_restore_command() || keeper_.is_readable();
+    const postgres::observation& seen = node_.server->last();
+    const bool can_verify = seen.parameters ? seen.has_restore_command() : keeper_.is_readable();
     if (can_verify && is_for_backups()) add_segments(ledger.unverified, doubted);
 }
 

@@ -662,9 +662,10 @@ task<bool> gap_check::refill_dropped() {
         const std::string name = path_.name(number);
         if (!has_segment(wanted, segment)) continue;
         const bool waits = co_await is_queued(name);
+        // The last failure may be that of a history file, which the archiver tries first.
         const bool is_duplicate = waits && queued_.contains(name) &&
                                   !has_segment(ledger().dropped, segment) &&
-                                  keeper_.archiver().facts().failed_on == name;
+                                  !keeper_.archiver().facts().failed_on.empty();
         if (is_duplicate) co_await keeper_.archiver().mark(name, archive_state::done);
         if (waits) co_return false;
         if (!queued_.contains(name)) {
