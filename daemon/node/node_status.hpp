@@ -93,10 +93,10 @@ struct node_status {
     std::string configuration_stamp;  // changes with the configuration of its server
     std::string why_fitness_unknown;
     std::vector<std::string> pending_restart;  // the parameters that wait for one
-    std::set<node_id> cannot_follow;    // the nodes whose servers refuse it as a standby
-    std::string advice;                 // advise_repair()
-    std::optional<api::action> repair;  // the command in that advice
-    bool needs_repair = false;          // waiting will not bring its server back into service
+    std::set<node_id> cannot_follow;           // the nodes whose servers refuse it as a standby
+    std::string advice;                        // advise_repair()
+    std::optional<api::action> repair;         // the command in that advice
+    bool needs_repair = false;  // waiting will not bring its server back into service
     // verdicts.hpp. Nothing: it does not apply to this role.
     std::optional<api::obstacles> commits;
     std::optional<api::obstacles> takeover;

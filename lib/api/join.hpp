@@ -84,8 +84,8 @@ struct admission {
     std::vector<history_entry> history{};  // the current timeline first
     std::optional<node_id> upstream{};     // if one was requested
 
-    std::string key{};                      // empty in a dry run
-    std::optional<std::string> key_name{};  // empty: the cluster has no key; nothing: not known
+    std::string key{};                        // empty in a dry run
+    std::optional<std::string> key_name{};    // empty: the cluster has no key; nothing: not known
     std::vector<std::string> retired_keys{};  // their names
     std::vector<std::string> notices{};
     std::string certificate{};

@@ -67,7 +67,7 @@ struct peer_link {
     // The other side has said that it will send nothing new.
     bool farewell_received = false;
     bool dismissed = false;  // nothing new is taken from it
-    inbound_place place{};  // null: this side has made the connection
+    inbound_place place{};   // null: this side has made the connection
 };
 
 struct peer_state {

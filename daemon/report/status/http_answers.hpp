@@ -42,7 +42,7 @@ struct health_facts {
     bool streaming = false;
     bool disconnected = false;  // a primary accepts writes, and this standby does not receive them
     bool delayed = false;       // by recovery_min_apply_delay, or because replay is paused
-    bool damaged = false;  // it refuses every session
+    bool damaged = false;       // it refuses every session
     sync_part synchronous = sync_part::none;
     // Behind the primary, as far as that one has told lately; nothing: not known.
     std::optional<std::uint64_t> lag_bytes;      // not replayed
