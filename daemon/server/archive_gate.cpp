@@ -158,7 +158,10 @@ postgres::promotion_facts archive_gate::promotion_facts(const promote_server& wa
     if (!won) return facts;
     facts.has_all_wal =
         won->last_wal ? *won->last_wal <= facts.end : !is_failover(*won, context_.cluster.id());
-    facts.has_all_commits = estimate_loss(*won, false).is == failover_loss::none;
+    // More of the archive cannot settle whether it has supplied another server's WAL.
+    election_record trusted = *won;
+    trusted.may_have_restored = false;
+    facts.has_all_commits = estimate_loss(trusted, false).is == failover_loss::none;
     facts.relies_on_archive = won->may_have_restored || won->requested || won->accepted_loss;
     return facts;
 }
