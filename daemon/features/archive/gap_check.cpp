@@ -336,7 +336,7 @@ task<void> gap_check::run() {
             writer && leg.timeline != timeline())
             add_segments(reported, {leg.timeline, 0, writer->own.begin});
     if (std::exchange(reported_, reported) != reported) {
-        due_ = active_at_ = platform::boot_now();
+        due_ = active_at_ = reported_at_ = platform::boot_now();
         pause_ = {};
     }
     if (!is_current()) co_return;
@@ -624,7 +624,8 @@ task<gap_check::outcome> gap_check::check_one(postgres::wal_segment segment) {
     const bool is_known_gap = was_removed || (ledger().broken && ledger().broken->file == name);
     const bool was_sent =
         queued_.contains(name) || (has_segment(reported_, segment) && !is_known_gap);
-    if (queued || (was_sent && platform::boot_now() < active_at_ + archive_visible_within))
+    const boot_time sent_at = queued_.contains(name) ? active_at_ : reported_at_;
+    if (queued || (was_sent && platform::boot_now() < sent_at + archive_visible_within))
         co_return outcome::pending;
     if (is_own && !was_removed) {
         // While the outage lasts, the segment would only be dropped again.

@@ -91,7 +91,8 @@ private:
     bool has_filled_ = false;
     api::segment_set reported_{};  // as archived, by the former primaries
     boot_time begun_;
-    boot_time active_at_;  // when a segment was last said to be archived
+    boot_time active_at_;      // when a segment was last said to be archived
+    boot_time reported_at_{};  // when reported_ last changed
     // This timeline's unverified segments below this number count as archived.
     postgres::segment_number sent_ = 0;
     postgres::segment_number fetchable_ = 0;  // the newest that is_overtaken() has found
