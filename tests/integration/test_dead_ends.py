@@ -142,7 +142,7 @@ def test_wal_that_is_archived_after_an_election_reaches_the_next_promotion(trio,
 
 @pytest.mark.usefixtures("default_timings")
 def test_a_fence_starts_no_archiving(trio, archive):
-    """A fast shutdown completes the last segment. The daemon archives it afterwards."""
+    """A fast shutdown completes the last segment, whose end the failover discards. Only the new primary's copy is archived."""
     old, callers = trio.primary(), os.path.join(trio.dir, "callers")
     old.replctl("cluster", "settings", "demote_margin", "50%")   # so that the fence does not cut the shutdown short
     before = old.value("show archive_command")
@@ -153,11 +153,12 @@ def test_a_fence_starts_no_archiving(trio, archive):
     wait_for(lambda: trio.primaries(others(trio, old)), 60, "a new primary")
     trio.network.heal()
     trio.wait_healthy(90)
-    wait_for(lambda: archived.has_segment(archive.path, segment), 60, "it is archived")
+    row, _ = archive.add_row()
     old.replctl("cluster", "settings", "demote_margin", "20%")
     set_parameter(old, "archive_command", before)
     with open(callers, encoding="utf-8") as file:
-        assert {line.split()[1] for line in file if line.startswith(segment)} == {"repld"}
+        assert not [line for line in file if line.startswith(segment)]
+    assert archive.restored_rows() == list(range(1, row + 1))
 
 
 @pytest.mark.parametrize("fence, hangs", [("daemon", False), ("daemon", True), ("guard", False)])
