@@ -77,7 +77,6 @@ error refuse(const family& kind, std::string_view text, std::string why) {
 result<std::uint64_t> parse(const family& kind, std::string_view text) {
     const auto bare = trimmed(text, " \t");
     std::uint64_t number = 0;
-    const auto* const end = bare.data() + bare.size();
     const auto [stop, ec] = std::from_chars(bare.data(), bare.data() + bare.size(), number);
     if (ec == std::errc::result_out_of_range) return refuse(kind, text, "The value is too large.");
     if (ec != std::errc{}) return refuse(kind, text, "It does not begin with a whole number.");
