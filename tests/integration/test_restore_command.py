@@ -107,9 +107,11 @@ def test_its_message_does_not_break_the_metrics(lab):
 
     def reported():
         archived.break_stream(standby)
-        return next((line for line in http.ask(standby, "/metrics").text.splitlines() if "ERROR: Men" in line), None)
-    line = wait_for(reported, 60, "the metrics quote the message")
-    assert "Men\ufffd ?\u044f" in line and line.count("\ufffd") == 1
+        return next((each["text"] for each in lab.show(standby)["warnings"] if "ERROR: Men" in each["text"]), None)
+    text = wait_for(reported, 60, "replctl quotes the message")
+    assert "Men\ufffd ?\u044f" in text and text.count("\ufffd") == 1
+    metrics = http.ask(standby, "/metrics").text
+    assert "restore_command" in metrics and "ERROR: Men" not in metrics and "\ufffd" not in metrics
 
 
 def test_dissolve_leaves_the_users_command(lab):
