@@ -13,7 +13,13 @@ from lab.lab import holds_for, wait_for, writes_continue
 
 @pytest.fixture(name="build")
 def build_fixture(new_lab):
-    return lambda **layout: new_lab().build(**{"data": 2, **layout}, settings_=PATIENT, options=WITH_PASSWORD)
+    def build(**layout):
+        lab = new_lab().build(**{"data": 2, **layout}, settings_=PATIENT, options=WITH_PASSWORD)
+        records = [pathlib.Path(host.dir, "state", "secrets.json") for host in lab.hosts.values()]
+        wait_for(lambda: all(map(pathlib.Path.exists, records)) and len({each.read_bytes() for each in records}) == 1,
+                 30, "every member knows the origin of the secrets")
+        return lab
+    return build
 
 
 def key_of(host):
