@@ -144,6 +144,15 @@ server_observation world::look_at(host& h) {
     seen.streaming = pg.receiver != nothing;
     seen.replays_stream = seen.streaming && pg.replayed == pg.place.end && !pg.foreign && !pg.torn;
     seen.may_have_restored = pg.reads_archive && wal_.at(pg.place.branch).from_archive;
+    // R34: the daemon compares the standby's last record with the paused primary's WAL.
+    if (pg.is == condition::standby && known != nullptr && known->paused &&
+        known->paused->work == 0 && known->leader != h.id) {
+        const bool matches = std::ranges::any_of(hosts_, [&](const host& up) {
+            return !up.is_copy && up.id == known->leader && up.pg.is == condition::primary &&
+                   wal_.contains(up.pg.place, pg.place);
+        });
+        seen.paused_primary = matches ? wal_match::found : wal_match::awaited;
+    }
     if (h.arranged.delayed) seen.held_back = "its replay is delayed";
     seen.cannot_follow.insert(h.arranged.cannot_follow.begin(), h.arranged.cannot_follow.end());
     seen.commits_wait = !pg.names.empty() && !pg.names.owners;

@@ -85,6 +85,7 @@ void world::see_quirks(const host& h, server_observation& seen) const {
         seen.left.reset();
         seen.replay_time = pg.slow_until - now_;
         seen.slot_readiness = h.id;
+        seen.has_consumers = true;
     }
     if (pg.is != condition::standby) return;
     seen.restores = h.arranged.restores || has(quirk::restores);
