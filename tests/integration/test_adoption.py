@@ -83,7 +83,7 @@ def test_the_plan_creates_the_cluster_where_clients_write(lab):
                         os.path.join(host.dir, "repmgr.conf")).json
         steps = {command: step["where"] for step in plan["steps"] for command in step["commands"]}
         assert [where for command, where in steps.items() if command.startswith("replctl cluster create")] == ["n2"] * 2
-        assert any(command.endswith("--replace") and where.endswith("n1") for command, where in steps.items())
+        assert any("--replace" in command.split() and where.endswith("n1") for command, where in steps.items())
         assert any("n1" in text and "still writable" in text for text in plan["warnings"])
 
 
