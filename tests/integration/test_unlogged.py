@@ -196,3 +196,10 @@ def test_a_reboot_with_a_start_check_a_tablespace_and_an_archive(new_lab):
     primary.sql("create table logged ()")
     segment = primary.switch_wal()
     wait_for(lambda: primary.value("select last_archived_wal from pg_stat_archiver") == segment, 60, "it archives again")
+
+
+def test_a_drain_of_the_primary_has_to_be_forced(lab):
+    primary, _ = pair(lab)
+    wait_for(lambda: states_outage(primary), 60, "repld knows of the rows")
+    assert primary.replctl("node", "drain", primary.name, check=False).code == 2
+    assert lab.primary() is primary and rows(lab) == ROWS

@@ -102,15 +102,17 @@ std::optional<stop_obstacle> why_no_handover(const stop_facts& facts, node_id su
                                          quoted_name(&state, successor)),
                              R"(Run "replctl cluster diff" to see why.)"};
     const std::set<std::string>& unlogged = facts.status(state.leader)->unlogged_rows;
-    if (kind == stop_kind::shutdown && !unlogged.empty())
-        return stop_obstacle{
-            stop_reason::unlogged_tables, std::nullopt,
-            fmt::format("writes would stop, because the primary keeps its role for the unlogged "
-                        "tables in database {}",
-                        fmt::join(unlogged, ", ")),
-            R"(If their rows may be lost, add "unlogged" to postgres.accept_differences on every )"
-            "data node, and reload repld."};
-    return std::nullopt;
+    if (unlogged.empty()) return std::nullopt;
+    const bool drains = kind == stop_kind::drain;
+    return stop_obstacle{
+        stop_reason::unlogged_tables, std::nullopt,
+        fmt::format("{} the unlogged tables in database {}",
+                    drains ? "the switchover would empty"
+                           : "writes would stop, because the primary keeps its role for",
+                    fmt::join(unlogged, ", ")),
+        fmt::format(R"(If their rows may be lost, add "unlogged" to postgres.accept_differences )"
+                    "on every data node, and reload repld.{}",
+                    drains ? "" : " To keep them, accept the outage and reboot anyway.")};
 }
 
 // Precondition: a prediction is possible.
@@ -239,7 +241,8 @@ void add_margin_finding(const stop_facts& facts, std::vector<diagnostic>& findin
     node_set needed;
     for (const auto& [id, status] : facts.statuses)
         for (const stop_obstacle& each : judge_writes(at_rest, id, stop_kind::drain).obstacles)
-            if (each.cause != stop_reason::paused) needed.insert(id);
+            if (each.cause != stop_reason::paused && each.cause != stop_reason::unlogged_tables)
+                needed.insert(id);
     if (needed.empty()) return;
     std::erase_if(findings, [](const diagnostic& f) { return f.check == cause_id::voters; });
     findings.push_back(api::diagnose(

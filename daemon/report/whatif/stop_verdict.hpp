@@ -26,10 +26,7 @@ struct stop_facts {
     }
 };
 
-enum class stop_kind {
-    shutdown,
-    drain  // its switchover is requested, so unlogged tables do not prevent it (R58)
-};
+enum class stop_kind { shutdown, drain };
 
 struct stop_verdict {
     std::vector<api::stop_obstacle> obstacles{};  // empty: it may go down

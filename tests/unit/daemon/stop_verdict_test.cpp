@@ -135,7 +135,7 @@ TEST_CASE_METHOD(stop_fixture, "the primary's host needs a switchover to a fit s
     remove(3);
     statuses[1].unlogged_rows = {"shop"};
     CHECK(why_not(1) == reasons{unlogged_tables});
-    CHECK(why_not(1, stop_kind::drain).empty());
+    CHECK(why_not(1, stop_kind::drain) == reasons{unlogged_tables});
     statuses[2].ready.fit = fitness::unfit;
     CHECK(why_not(1) == reasons{no_successor});
     state.paused.emplace();
