@@ -74,7 +74,7 @@ def expect(name, hosts, *words, limit=60):
     path, seen = GOLDEN / f"{name}.txt", {}
 
     def matches():
-        if not all(word in str(hosts[0].lab.glance(hosts[0])["warnings"]) for word in words):
+        if not all(word in str(hosts[0].lab.show(hosts[0])["warnings"]) for word in words):
             return False
         seen.update({host.name: shown(host) for host in hosts})
         if REWRITE:
