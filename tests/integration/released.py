@@ -136,7 +136,9 @@ def stored(lab):
         "settings": {host.name: {row["key"]: row["value"] for row in ask(host, "settings")["settings"]} for host in lab.hosts.values()},
         "members": [[node.get(key) for key in ("id", "name", "priority", "location", "drained", "no_reads")]
                     for node in ask(primary, "show")["nodes"]],
-        "lost rows": [(each["id"], each["status"], each["rows"]) for each in ask(primary, "lost")["incidents"]],
+        # A failover under the lab's writers may add a report of a commit that was still waiting.
+        "lost rows": [(each["id"], each["status"], each["rows"]) for each in ask(primary, "lost")["incidents"]
+                      if {row["table"] for row in each["rows"]} != {"lab_written"}],
         "slots and their copies": set(consumers.copies(primary)) | {(name, primary.name) for name, _ in consumers.copies(primary)},
         "events": set(primary.sql("select e::text from repld.events e", database="repld")),
         "keys": [pathlib.Path(host.key_file).read_bytes() for host in lab.hosts.values()],
