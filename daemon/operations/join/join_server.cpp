@@ -639,6 +639,7 @@ task<result<void>> prepare_server(const join_context& ctx, const api::admission&
     if (admitted.files && (clone || !running))
         done = co_await start_with_primary_files(ctx, *admitted.files, run);
     if (!done) co_return done;
+    const bool was_open = ctx.server->last().core.state == server_state::standby;
     done = co_await start_and_follow(ctx, admitted, conninfo, run);
     if (done) co_return done;
     error failure = done.error();
@@ -646,7 +647,7 @@ task<result<void>> prepare_server(const join_context& ctx, const api::admission&
         const std::string port_hint = co_await cloned_port_hint(ctx.server->instance());
         failure = with_further_hint(std::move(failure), port_hint);
         // A backup whose own WAL has expired never opens.
-        if (!run.copies_member)
+        if (!run.copies_member && !was_open)
             failure = with_further_hint(
                 std::move(failure),
                 fmt::format(
