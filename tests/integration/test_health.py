@@ -146,7 +146,10 @@ def test_failover_despite_invalid_lines(synchronous_trio):
     with appended(first, "work_mem = 7MB\n"):
         first.sql("select pg_reload_conf()")
         wait_for(lambda: first.value("show work_mem") == "7MB", 10, "the good line is in force")
-        first.replctl("node", "check", check=False)  # an idle session, such as the daemon's, reads the file at its next statement
+        # An idle session reads the file at its next statement.
+        wait_for(lambda: first.value("select bool_and(query_start > pg_conf_load_time()) from pg_stat_activity"
+                                     " where starts_with(application_name, 'repld') and backend_type = 'client backend'"),
+                 30, "the daemon's sessions have read it")
     with appended(first, "wrok_mem = 8MB\ninclude 'missing.conf'\n"), appended(second, "log_connections"):
         wait_for(lambda: "syntax error" in str(lab.glance(old)["warnings"]), 30, "the line is reported")
         old.power_off()
