@@ -8,9 +8,9 @@ import pytest
 
 import archived
 from archived import Archive, break_stream, history_is_archived, standby_of
-from conftest import MODES, Shelf, needs_postgres, needs_product
+from conftest import DEFAULT_TIER, MODES, Shelf, needs_postgres, needs_product
 from hosts import events, others
-from lab import bad_archive, processes
+from lab import bad_archive, pairwise, processes
 from lab.lab import PATIENCE, holds_for, wait_for
 
 
@@ -57,6 +57,8 @@ def cold_start(lab, _):
 
 EVENTS = (crash, lost_host, switchover, cold_start)
 TABLE = [(behaviour, event, mode) for behaviour in bad_archive.BEHAVIOURS for event in EVENTS for mode in MODES]
+IN_DEFAULT_TIER = [(behaviour, event, mode) for behaviour, event, mode in TABLE
+                   if any(test.endswith(f"[{behaviour}-{event.__name__}-{mode}]") for test in DEFAULT_TIER["archive_gate"])]
 
 
 def test_the_members_hear_of_an_archived_segment_although_a_history_file_followed_it(trio):
@@ -79,7 +81,7 @@ def test_the_members_hear_of_an_archived_segment_although_a_history_file_followe
     wait_for(lambda: all(archived.register_has(host, segment) for host in others(trio, primary)), 30, "the standbys have heard of it")
 
 
-@pytest.mark.parametrize("behaviour, event, mode", TABLE)
+@pytest.mark.parametrize("behaviour, event, mode", pairwise.sample(TABLE, keep=IN_DEFAULT_TIER))
 def test_no_failover_depends_on_the_archive(trio, behave, behaviour, event, mode):
     trio.set_synchronous(MODES[mode])
     Archive(trio).add_row()

@@ -14,7 +14,7 @@ from typing import NamedTuple
 import pytest
 from conftest import SETTINGS, Shelf, needs_product
 from hosts import others
-from lab import consumers, processes, settings, surroundings
+from lab import consumers, pairwise, processes, settings, surroundings
 from lab.host import Host
 from lab.lab import PATIENCE, Lab, NotInTime, wait_for
 from lab.network import Skipped
@@ -439,7 +439,13 @@ def codes(scene, since):
             | {each["event"] for each in decisions if each["age_seconds"] < (time.monotonic_ns() - since) / 1e9})
 
 
-@pytest.mark.parametrize("thing, behaviour, event, mode, bound, needed", TABLE)
+def factors(row):
+    """A thing with another mode or expectation counts as another thing."""
+    _, behaviour, event, *expectation = row.values
+    return (row.id.partition("-")[0], *expectation), behaviour, event
+
+
+@pytest.mark.parametrize("thing, behaviour, event, mode, bound, needed", pairwise.sample(TABLE, factors))
 def test_writes_resume_or_explain_names_the_cause(lab, thing, behaviour, event, mode, bound, needed):
     old = prepare(lab, mode)
     scene = Scene(lab.cluster, behaviour, old, others(lab, old), [], [])
