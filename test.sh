@@ -2,7 +2,8 @@
 # Installs what is missing, builds, and runs one tier of the tests (CONTRIBUTING.md). From a fresh clone on Debian 12: ./test.sh
 #   ./test.sh               unit tests, the simulator, compat, the main scenarios, the regressions for lost commits and two primaries
 #   ./test.sh --extended    the other tests on one PostgreSQL version, daemons under sanitizers, some random steps
-#   ./test.sh --all         both, and what else a release needs; continues where it stopped
+#   ./test.sh --release     both on PostgreSQL 18, the main scenarios on the other versions, the upgrade, the guide on booted hosts
+#   ./test.sh --all         the whole matrix of versions, platforms, faults and fuzzers; continues where it stopped
 #   ./test.sh --edit TEST   rebuilds unoptimized programs and runs one lab test, such as test_failover.py::test_crash_failover
 # --resume leaves out what has passed for this code. Other arguments go to ctest, e.g. ./test.sh -L unit; after --edit, to pytest.
 set -euo pipefail
@@ -17,7 +18,7 @@ build_sanitized() {
 tier=default
 case ${1:-} in
 -h | --help) usage; exit 0 ;;
---extended | --all | --edit) tier=${1#--}; shift ;;
+--extended | --release | --all | --edit) tier=${1#--}; shift ;;
 esac
 
 PATH=$(tests/tools/toolchain.sh)
@@ -41,11 +42,18 @@ extended)
     tests/tools/deps.sh --neighbours "${extended_packages[@]}"
     selection=(--tier 2)
     ;;
+release)
+    tests/tools/deps.sh --neighbours "${extended_packages[@]}" debhelper debootstrap
+    tests/tools/postgres_versions.sh
+    LAB_PG_BIN=$(tests/tools/postgres_versions.sh 18 | cut -d ' ' -f 2-)
+    export LAB_PG_BIN REPLD_TEST_PG_BIN=$LAB_PG_BIN
+    selection=(--tier 1 --tier 2 --also release --strict)
+    ;;
 all)
     tests/tools/deps.sh --neighbours "${extended_packages[@]}" aardvark-dns ansible-core chromium clang-22 debhelper debootstrap \
         docker-compose g++-aarch64-linux-gnu libclang-rt-22-dev lintian netavark podman qemu-user rpm runc
     tests/tools/postgres_versions.sh
-    selection=(--tier 1 --tier 2 --tier 3 --resume --release)
+    selection=(--tier 1 --tier 2 --tier 3 --resume --strict)
     fuzz=ON
     ;;
 esac
@@ -57,6 +65,10 @@ cmake --preset release -D REPLD_FUZZ=$fuzz
 cmake --build --preset release
 case $tier in
 extended) build_sanitized ;;
+release)
+    build_sanitized
+    ctest --preset release -L previous_release
+    ;;
 all)
     cmake --build --preset release --target repld_crowd
     build_sanitized unit_programs

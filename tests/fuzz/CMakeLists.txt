@@ -4,7 +4,7 @@ option(REPLD_FUZZ "build and run the fuzz programs" ON)
 if(NOT REPLD_FUZZ)
   return()
 endif()
-set(REPLD_FUZZ_SECONDS 1 CACHE STRING "how long ctest lets each fuzz program run")
+set(REPLD_FUZZ_SECONDS 300 CACHE STRING "how long ctest lets each fuzz program run")
 
 find_program(REPLD_FUZZ_PYTHON NAMES python3 PATHS /usr/bin NO_DEFAULT_PATH)
 if(NOT REPLD_FUZZ_PYTHON)
@@ -46,9 +46,10 @@ ExternalProject_Add(fuzz_programs
 
 file(GLOB fuzz_corpora RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/corpus
      CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/corpus/*)
+math(EXPR fuzz_timeout "${REPLD_FUZZ_SECONDS} + 300")
 foreach(target ${fuzz_corpora})
   add_test(NAME fuzz.${target}
            COMMAND ${REPLD_FUZZ_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/run.py --build ${fuzz_build}
                    --seconds ${REPLD_FUZZ_SECONDS} ${target})
-  set_tests_properties(fuzz.${target} PROPERTIES LABELS "fuzz;tier3" TIMEOUT 300)
+  set_tests_properties(fuzz.${target} PROPERTIES LABELS "fuzz;tier3" TIMEOUT ${fuzz_timeout} PROCESSORS 2)
 endforeach()

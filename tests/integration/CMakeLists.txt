@@ -5,6 +5,9 @@
 find_program(REPLD_PYTHON NAMES python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
 set(on_disk failover salvage guard restart partition synchronous pair)
 set(measuring ${on_disk} operations rogue own_way silence)
+# These stay on the installed PostgreSQL when LAB_PG_BIN names another: they upgrade from it, or need Debian's packages for it.
+set(on_installed major_upgrade major_upgrade_clusters major_upgrade_links major_upgrade_packages major_upgrade_redhat major_upgrade_safety
+    import_repmgr import_patroni)
 # The longest entries begin first.
 set(long extended.verdicts extended.intended extended.archive_gaps extended.latency extended.logical_slots extended.slot_safety extended.repair
     extended.major_upgrade extended.stuck_starts extended.membership extended.lost extended.clone extended.lost_oracles extended.surroundings)
@@ -36,12 +39,15 @@ function(add_lab_test tier kind topic)
   if(NOT topic IN_LIST on_disk)
     set_property(TEST ${name} APPEND PROPERTY ENVIRONMENT LAB_MEMORY=1)
   endif()
+  if(topic IN_LIST on_installed OR kind STREQUAL "installed")
+    set_property(TEST ${name} APPEND PROPERTY ENVIRONMENT LAB_PG_BIN=)
+  endif()
   if(name IN_LIST long)
     set_tests_properties(${name} PROPERTIES COST 1000)
   endif()
 endfunction()
 
-# Tier 1. Unless an entry names a version, it runs on the installed PostgreSQL, which is 15 on Debian 12.
+# Tier 1. Unless an entry names a version, it runs on the installed PostgreSQL (15 on Debian 12), and with --release on 18.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS default_tier.yaml)
 file(STRINGS default_tier.yaml groups REGEX "^[a-z_]+:$")
 list(TRANSFORM groups REPLACE ":" "")
@@ -85,7 +91,9 @@ add_lab_test(2 sanitized shutdown test_cluster.py::test_standby_daemon_stops_and
 set(wrapper sh -c [[LAB_FIPS=$("$0") && export LAB_FIPS && exec "$@"]] ${PROJECT_SOURCE_DIR}/tests/tools/fips_module.sh)
 add_lab_test(3 fips hosts test_layouts.py test_secrets.py test_certificates.py)
 unset(wrapper)
-# Every crash point and seed, where tier 2 takes a sample.
+# Every crash point, seed and row of a table, where tier 2 takes a sample.
+add_lab_test(3 exhaustive surroundings test_surroundings.py)
+add_lab_test(3 exhaustive archive_gate test_archive_gate.py -k no_failover_depends)
 add_lab_test(3 exhaustive lost_oracles test_lost_oracles.py)
 foreach(topic repair dissolve)
   add_lab_test(3 exhaustive ${topic} test_${topic}.py -k a_crash_at_any_step)
@@ -108,5 +116,13 @@ foreach(version 13 14 16 17 18 19)
     add_lab_test(3 ${on} ${topic} ${postgres} test_${topic}.py ${elsewhere})
   endforeach()
 endforeach()
+# ./test.sh --release adds the main scenarios on the other versions, and the tests that do not apply to 18.
+add_lab_test(3 installed main -m main)
+add_lab_test(3 installed older --not-for=18)
+foreach(version 13 16)
+  add_lab_test(3 pg${version} older --postgres=${version} --not-for=15 --not-for=18)
+endforeach()
+set_property(TEST pg13.main pg14.main installed.main pg16.main pg17.main pg19.main pg13.older installed.older pg16.older
+             APPEND PROPERTY LABELS release)
 add_lab_test(3 pg14 stuck_starts --postgres=14 test_stuck_starts.py -k once_crashed)
 add_lab_test(3 pg17 slot_maintenance --postgres=17 test_slot_maintenance.py)

@@ -36,8 +36,18 @@ def needs_postgres(least, most=99):
     return pytest.mark.postgres(least, most)
 
 
+# For a test that needs an extension or a tool that Debian has built for its own PostgreSQL.
+needs_debian_postgres = needs_postgres(15, most=15)
+
+
+def applies(item, version):
+    return all(mark.args[0] <= version <= mark.args[1] for mark in item.iter_markers("postgres"))
+
+
 def pytest_addoption(parser):
     parser.addoption("--postgres", type=int, metavar="VERSION", help="the major version of all servers (default: the installed one)")
+    parser.addoption("--not-for", type=int, action="append", default=[], metavar="VERSION",
+                     help="leave out the tests that apply to this major version")
     parser.addoption("--group", choices=DEFAULT_TIER, help="run this group of default_tier.yaml")
     parser.addoption("--extended", action="store_true", help="leave out the tests of default_tier.yaml")
 
@@ -50,6 +60,7 @@ def pytest_configure(config):
 
 
 def pytest_collection_modifyitems(config, items):
+    items[:] = [item for item in items if not any(applies(item, version) for version in config.option.not_for)]
     if config.option.extended:
         # Not --deselect, which would also drop test_switchover_checks for test_switchover.
         default = {test for tests in DEFAULT_TIER.values() for test in tests}
@@ -58,9 +69,8 @@ def pytest_collection_modifyitems(config, items):
 
 
 def pytest_runtest_setup(item):
-    for mark in item.iter_markers("postgres"):
-        if not mark.args[0] <= (version := versions.under_test()) <= mark.args[1]:
-            pytest.skip(f"does not apply to PostgreSQL {version}")
+    if item.get_closest_marker("postgres") and not applies(item, version := versions.under_test()):
+        pytest.skip(f"does not apply to PostgreSQL {version}")
 
 
 @pytest.hookimpl(tryfirst=True)

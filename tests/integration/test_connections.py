@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from conftest import PATIENT, needs_postgres, needs_product
+from conftest import PATIENT, needs_debian_postgres, needs_postgres, needs_product
 from hosts import folder, lose_and_return, others
 from lab import processes, settings, versions
 from lab.consumers import has_library
@@ -176,7 +176,7 @@ def test_kerberos(new_lab, kind, words):
         processes.stop(kdc)
 
 
-@pytest.mark.parametrize("server", [{"shared_preload_libraries": "pgaudit", "pgaudit.log": "'all'"},
+@pytest.mark.parametrize("server", [pytest.param({"shared_preload_libraries": "pgaudit", "pgaudit.log": "'all'"}, marks=needs_debian_postgres),
                                     {"shared_preload_libraries": "pg_stat_statements"},
                                     {"log_transaction_sample_rate": 1, "log_min_duration_sample": 0}],
                          ids=["pgaudit", "pg_stat_statements", "sampled_log"])

@@ -11,7 +11,7 @@ import time
 import psycopg2
 import pytest
 import slotted
-from conftest import SETTINGS, needs_postgres
+from conftest import SETTINGS, needs_debian_postgres, needs_postgres
 from lab import consumers, processes, sandbox
 from lab.consumers import Archiver, Decoder, Load, copies, failover_reports, items, primary_of, slot_names, wait_for_copies
 from lab.host import Host
@@ -282,7 +282,7 @@ def test_a_copy_without_the_mapping_files_of_a_catalog_rewrite_is_not_ready(lab)
     drop_everywhere(lab, "mapped")
 
 
-@pytest.mark.skipif(VERSION >= 16, reason="the standby creates the copy itself")
+@needs_postgres(13, most=15)   # Later, the standby creates the copy itself.
 def test_a_copy_that_is_older_than_the_feedback_needs_its_consumer(lab):
     """The primary ignores feedback that would move catalog_xmin back (PhysicalReplicationSlotNewXmin() in walsender.c)."""
     primary = lab.primary()
@@ -454,6 +454,7 @@ def test_a_ready_standby_wins_a_tie_and_a_cascade_has_copies(lab):
     drop_everywhere(lab, "deep")
 
 
+@needs_debian_postgres
 def test_pglogical_gets_every_row(new_lab):
     server = {"shared_preload_libraries": "'pglogical'", "track_commit_timestamp": "on"}
     lab = new_lab()

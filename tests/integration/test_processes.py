@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg2
 import pytest
 
-from conftest import PATIENT, Shelf, needs_postgres, needs_product
+from conftest import PATIENT, Shelf, needs_debian_postgres, needs_postgres, needs_product
 from hosts import folder, others
 from lab import http, processes, sandbox, settings, slow_disk
 from lab.lab import find_bin_dir, holds_for, wait_for
@@ -179,6 +179,7 @@ def test_pg_controldata_cannot_be_executed(trio):
     assert_rewound(loss)
 
 
+@needs_debian_postgres
 @pytest.mark.skipif(not PROGRAMS.startswith("/usr/lib/postgresql/"), reason="a copy of this server does not find its files")
 def test_programs_with_other_names(trio):
     """repld has no setting for the names. It reports a missing program, and works through wrappers with the usual names."""

@@ -9,13 +9,12 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 import psycopg2
-import pytest
 from psycopg2.extras import LogicalReplicationConnection, PhysicalReplicationConnection
 
 import slotted
 from conftest import PATIENT, needs_postgres
 from hosts import folder
-from lab import processes, slow_disk, versions
+from lab import processes, slow_disk
 from lab.consumers import (
     SERVER, Archiver, Decoder, Load, OffsetConsumer, consume_until, copies, failover_reports, items, primary_of, slot_names,
     wait_for_copies)
@@ -403,9 +402,8 @@ def test_too_few_slots_cost_copies_but_no_standby(new_lab):
     assert lab.wait_healthy(60) is standby and slot_names(standby) >= {f"repld_{host.node_id}" for host in standbys(lab)}
 
 
+@needs_postgres(13, most=15)   # Later, the standby creates this copy without a start.
 def test_a_copy_that_a_start_loads_goes_although_its_slot_is_dropped_meanwhile(new_lab):
-    if versions.under_test() >= 16:
-        pytest.skip("such a standby creates this copy without a start")
     lab = build(new_lab(), lease_duration="6s", heartbeat_interval="1s")
     primary, standby = lab.primary(), standbys(lab)[0]
     primary.sql("select pg_create_logical_replication_slot('lasting', 'test_decoding')")

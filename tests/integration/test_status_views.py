@@ -11,7 +11,7 @@ import urllib.request
 
 import pytest
 
-from conftest import LEASE, SETTINGS
+from conftest import LEASE, SETTINGS, needs_debian_postgres
 from hosts import others
 from lab import settings
 from lab.lab import REPOSITORY, holds_for, wait_for
@@ -193,6 +193,7 @@ def test_clocks_that_differ(new_lab, offset):
     holds_for(1, lambda: cluster(n2, "stale") == (True,), "also without a walreceiver")
 
 
+@needs_debian_postgres
 def test_repld_can_be_kept_out_of_the_logs(new_lab):
     lab = new_lab()
     if not os.path.exists(os.path.join(lab.bin_dir, "..", "lib", "pgaudit.so")):

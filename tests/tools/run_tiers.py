@@ -31,6 +31,7 @@ class Result:
     state: str = NOT_RUN
     seconds: float = 0
     skips: list[str] = dataclasses.field(default_factory=list)
+    commit: str = ""
 
 
 def digest(paths: Iterable[pathlib.Path], *texts: str) -> str:
@@ -49,6 +50,13 @@ def source_digest(root: pathlib.Path, patterns: Iterable[str], build_start: floa
     if listing.returncode or any(path.stat().st_mtime > build_start for path in paths):
         return os.urandom(16).hex()
     return digest(paths)
+
+
+def commit_of(root: pathlib.Path) -> str:
+    """With the suffix -dirty if a tracked file differs from it."""
+    described = subprocess.run(["git", "-c", f"safe.directory={root}", "describe", "--always", "--dirty", "--abbrev=8", "--exclude=*"],
+                               cwd=root, capture_output=True, text=True, check=False)
+    return described.stdout.strip() or "unknown"
 
 
 def property_of(entry: dict[str, Any], name: str) -> Any:
@@ -115,7 +123,7 @@ def summarize(results: dict[str, Result], logs: pathlib.Path, whole_table: bool)
         for name, result in sorted(results.items()):
             if result.state != state or not (whole_table or state != PASSED or result.skips):
                 continue
-            print(f"{state:8} {result.seconds:5.0f} s  {name}")
+            print(f"{state:8} {result.seconds:5.0f} s  {name}" + (f" at {result.commit}" if result.commit else ""))
             details = [f"skipped: {reason}" for reason in dict.fromkeys(result.skips)]
             if state == FAILED:
                 log = logs / f"{name}.log"
@@ -129,8 +137,9 @@ def main() -> int:
     parser.add_argument("--build", type=pathlib.Path, required=True)
     parser.add_argument("--build-start", type=float, default=time.time(), help="when the build began, in seconds since the epoch")
     parser.add_argument("--tier", type=int, choices=(1, 2, 3), action="append", required=True)
+    parser.add_argument("--also", metavar="LABEL", help="add the entries of other tiers that have this label")
     parser.add_argument("--resume", action="store_true", help="leave out the entries that have passed for this code")
-    parser.add_argument("--release", action="store_true", help="list every entry, and fail if one was skipped")
+    parser.add_argument("--strict", action="store_true", help="list every entry, and fail if one was skipped")
     options, others = parser.parse_known_args()
 
     ctest = ["ctest", "--test-dir", str(options.build), *others]
@@ -138,7 +147,7 @@ def main() -> int:
     if listing.returncode:
         return listing.returncode
     listed = json.loads(listing.stdout)["tests"]
-    entries = [entry for entry in listed if tier_of(entry) in options.tier]
+    entries = [entry for entry in listed if tier_of(entry) in options.tier or options.also in property_of(entry, "LABELS")]
     if not entries:
         print(f"No entry of this tier matches; {len(listed)} of other tiers do.", file=sys.stderr)
         return 1
@@ -146,28 +155,30 @@ def main() -> int:
     logs, record = options.build / "test-logs", options.build / "test-record.json"
     logs.mkdir(exist_ok=True)
     passes = json.loads(record.read_text(encoding="utf-8")) if record.exists() else {}
-    current = fingerprints(pathlib.Path(__file__).resolve().parents[2], entries, options.build_start)
+    root = pathlib.Path(__file__).resolve().parents[2]
+    commit, current = commit_of(root), fingerprints(root, entries, options.build_start)
     results = {name: Result() for name in current}
-    for name, (fingerprint, seconds, skips) in passes.items():
+    for name, (fingerprint, *recorded) in passes.items():
         if options.resume and current.get(name) == fingerprint:
-            results[name] = Result(PASSED, seconds, skips)
+            results[name] = Result(PASSED, *recorded)
     numbers = [str(number) for number, entry in enumerate(listed, 1) if results.get(entry["name"]) == Result()]
-    print(f"Running {len(numbers)} of {len(results)} entries; their output goes to {logs}", flush=True)
+    print(f"Running {len(numbers)} of {len(results)} entries at {commit}; their output goes to {logs}", flush=True)
 
     started = time.monotonic()
     for name, result in run([*ctest, "-I", ",".join(["0,0,0", *numbers])], logs) if numbers else []:
         results[name] = result
         passes.pop(name, None)
         if result.state == PASSED and name in current:
-            passes[name] = [current[name], result.seconds, result.skips]
+            result.commit = commit
+            passes[name] = [current[name], result.seconds, result.skips, commit]
         record.with_suffix(".new").write_text(json.dumps(passes, indent=1), encoding="utf-8")
         record.with_suffix(".new").replace(record)
 
-    summarize(results, logs, options.release)
+    summarize(results, logs, options.strict)
     count = collections.Counter(result.state for result in results.values())
     print(f"\n{(time.monotonic() - started) / 60:.1f} minutes; {count[NOT_RUN]} entries not run")
     print(f"{count[PASSED]} passed, {count[FAILED]} failed, {count[SKIPPED]} skipped")
-    return int(bool(count[FAILED] or count[NOT_RUN] or not count[PASSED] or (options.release and count[SKIPPED])))
+    return int(bool(count[FAILED] or count[NOT_RUN] or not count[PASSED] or (options.strict and count[SKIPPED])))
 
 
 if __name__ == "__main__":

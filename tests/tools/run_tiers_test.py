@@ -52,6 +52,24 @@ class Tiers(unittest.TestCase):
         self.assertEqual(self.play("--tier", "2", "-R", "c|d"), (0, ["d"]))
         self.assertEqual(self.play("--tier", "1", "-R", "b"), (1, []))
 
+    def test_a_label_adds_entries_of_another_tier(self):
+        for name, label in (("a", "unit"), ("b", "tier3"), ("c", '"tier3;release"')):
+            self.add(name, "true", label)
+        self.assertEqual(self.play("--tier", "1", "--also", "release"), (0, ["a", "c"]))
+
+    def test_a_pass_names_the_commit_at_which_it_ran(self):
+        def commit():
+            git = ["git", "-C", self.root, "-c", "user.name=test", "-c", "user.email=test@localhost"]
+            subprocess.run([*git, "commit", "-q", "--allow-empty", "-m", "empty"], check=True)
+            return subprocess.check_output([*git, "rev-parse", "--short=8", "HEAD"], text=True).strip()
+        self.add("early", "true")
+        first = commit()
+        self.play("--tier", "1")
+        self.add("late", "true")
+        second = commit()
+        self.assertEqual(self.play("--tier", "1", "--resume", "--strict"), (0, ["late"]))
+        self.assertRegex(self.out, f"early at {first}\n.* late at {second}\n")
+
     def test_an_entry_that_ran_no_test_is_skipped_with_its_reason(self):
         self.add_pytest("all_skipped", "pytest.skip('no teapot')")
         self.add_pytest("some_skipped", "pytest.skip('no kettle')", "pass")
@@ -60,8 +78,8 @@ class Tiers(unittest.TestCase):
         self.assertEqual(self.play("--tier", "1")[0], 0)
         self.assertEqual(self.out.splitlines()[-1], "1 passed, 0 failed, 3 skipped")
         self.assertRegex(self.out, r"skipped .* all_skipped\n.*no teapot")
-        self.assertRegex(self.out, r"passed .* some_skipped\n.*no kettle")
-        self.assertEqual(self.play("--tier", "1", "--release")[0], 1)
+        self.assertRegex(self.out, r"passed .* some_skipped at \S+\n.*no kettle")
+        self.assertEqual(self.play("--tier", "1", "--strict")[0], 1)
         self.assertEqual(self.play("--tier", "1", "-R", "all_skipped")[0], 1)
 
     def test_a_failure_is_not_hidden_by_a_skip(self):
