@@ -268,6 +268,7 @@ EXPECTED: list[tuple] = [
     (r"error: repld cannot log in to .* No such file or directory", {"!drill"}, "the server listens on another port"),
     (r"client backend \(n\d\) 55000 ERROR:  recovery is in progress", NEW_PRIMARY, "a standby compares its WAL with a node that is not promoted yet"),
     (r"\(repld\) 55000 .* standby promotion is ongoing", {"!promote"}, "repld cannot pause its replay any more"),
+    (r"error: the failover to timeline .*loss=known", {"lost writes"}, "the report is true; whether they may be lost is judged by the clients' record"),
     (r"error: replication slots after the promotion", NEW_PRIMARY, "the consumers are judged against this report"),
     (r"error: the switchover .* was (dropped because|refused: .* "
      r"(is not streaming|is unreachable|is not connected|cannot connect|archive_command is failing))",

@@ -85,6 +85,8 @@ CASES: list[tuple] = [
      [dict(causes={"power"}), dict(lines=["[1] error: no start. The server log ends with:", "\tNo space left", "\tLOG:  new"])]),
     (oracles.log, dict(name="log", lines=["[2] walwriter () 53100 PANIC:  could not write", "(PID 2) was terminated by signal 6"], causes={"!fill_disk"}),
      [dict(causes=set()), dict(lines=["(PID 2) was terminated by signal 6"])]),
+    (oracles.log, dict(name="log", lines=["[1] error: the failover to timeline 2 has lost commits (loss=known)"], causes={"lost writes"}),
+     [dict(causes={"power"})]),
     (oracles.log, dict(name="log", lines=TORN, causes={"power"}), [dict(lines=TORN[1:]), dict(causes={"standby switchover"})]),
     (oracles.log, dict(name="log", lines=["[1] error: the repair of its data directory has not finished"],
                        causes={"--discard", "power"}), [dict(causes={"--discard"}), dict(causes={"power"})]),
@@ -114,7 +116,7 @@ class Oracles(unittest.TestCase):
         commands = {command.split(": ")[1].replace("{join}", "node join") for number in range(2000)
                     for action in plan.step(7, number, layout).actions for command in action.commands}
         possible = {*plan.FAULTS, *plan.World._fields, "archive outage", "clients", "resynchronization", "!fill_disk earlier",
-                    "!clean_archive", "--accept-data-loss"}
+                    "!clean_archive", "--accept-data-loss", "lost writes"}
         possible = possible.union(*(oracles.causes_of(each) | {each.split()[0]} for each in commands))
         for causes in [causes for each in oracles.EXPECTED for causes in each[1:-1]] + [each.causes for each in known.FAULTS.values()]:
             self.assertTrue(causes)

@@ -436,6 +436,8 @@ class Play:
         forced = [self._still_reachable(*each) for each in self._forced]
         unsalvaged = kinds and (self.settings["file_edits"] == "off" or any(each.name == "salvage_failed" for each in events))
         excuse = not wanted and (kinds - set(plan.HARMLESS) or unsalvaged or "!off" in commands)
+        if lost or excuse:   # In asynchronous mode, that includes commits whose answer no client has seen.
+            self.hands.causes.add("lost writes")
         self.complain("one writer", oracles.one_writer(writes, PATIENCE))
         strict = self.settings["strict"] == "on"
         # A single data node is not degraded, and reports nothing.
