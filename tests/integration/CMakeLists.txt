@@ -93,6 +93,7 @@ add_lab_test(3 fips hosts test_layouts.py test_secrets.py test_certificates.py)
 unset(wrapper)
 # Every crash point, seed and row of a table, where tier 2 takes a sample.
 add_lab_test(3 exhaustive surroundings test_surroundings.py)
+add_lab_test(3 exhaustive latency test_latency.py -k a_data_node_has_a_slow_disk)
 add_lab_test(3 exhaustive archive_gate test_archive_gate.py -k no_failover_depends)
 add_lab_test(3 exhaustive lost_oracles test_lost_oracles.py)
 foreach(topic repair dissolve)

@@ -1,11 +1,12 @@
 """Slow disks and long links delay a change of primary, and never prevent it (R53). The timings are the defaults."""
+import itertools
 import re
 
 import pytest
-from conftest import PATIENT
+from conftest import MODES, PATIENT
 from hosts import events
 
-from lab import slow_disk, slow_link
+from lab import pairwise, slow_disk, slow_link
 from lab.lab import holds_for, wait_for
 
 
@@ -28,6 +29,15 @@ def takes_over(lab, host, limit=90):
 def findings(host, *verdicts):
     found = host.replctl("doctor", form="json", check=False).json["findings"]
     return {(each["node"], each["check"]) for each in found if each["verdict"] in verdicts}
+
+
+def measured_warning(lab, fsync):
+    """About the witness. doctor also reports a write that is still in progress, so this waits for the time of a whole one."""
+    def warning():
+        found, = (each for each in lab["n1"].replctl("doctor", form="json", check=False).json["findings"]
+                  if (each["node"], each["check"], each["verdict"]) == ("w", "latency", "warning"))
+        return int(re.findall(r"(\d+) ms", found["finding"])[0]) >= int(2000 * fsync) and found
+    return wait_for(warning, 40, "doctor warns, and has measured the witness's disk")
 
 
 def downtime(host):
@@ -56,8 +66,7 @@ def test_the_deciding_voter_has_a_slow_disk(new_lab):
 def test_the_suggested_lease_ends_the_latency_warning(new_lab):
     lab = build(new_lab)
     slow_disk.slow_fsync(lab["w"], 1)
-    wait_for(lambda: ("w", "latency") in findings(lab["n1"], "warning"), 40, "doctor warns")
-    lease = re.search(r"lease_duration to (\w+)", lab["n1"].replctl("doctor", form="json", check=False).out).group(1)
+    lease = re.search(r"lease_duration to (\w+)", str(measured_warning(lab, 1))).group(1)
     lab["n1"].replctl("cluster", "settings", "lease_duration", lease)
     wait_for(lambda: ("w", "latency") in findings(lab["n1"], "ok"), 40, "the warning ends")
 
@@ -92,7 +101,7 @@ def test_the_key_is_changed_beside_a_slow_disk(new_lab):
     lab = build(new_lab)
     slow_disk.slow_fsync(lab["w"], 2.2)
     lab["n1"].replctl("cluster", "settings", "max_lag", "32MB")
-    wait_for(lambda: ("w", "latency") in findings(lab["n1"], "warning"), 60, "the witness's disk is measured")
+    measured_warning(lab, 2.2)
     lab["n1"].replctl("cluster", "key", limit=60)
 
 
@@ -117,11 +126,10 @@ def test_a_failover_is_possible_as_soon_as_a_slow_witness_has_joined(new_lab):
     wait_for(lambda: lab.primaries([new]), 60, "n2 takes over")
 
 
-@pytest.mark.parametrize("event", ["lost_host", "crash", "switchover"])
-@pytest.mark.parametrize("slow", ["n1", "n2", "n3"])
-@pytest.mark.parametrize("values", [{"synchronous": "0"}, {"synchronous": "1"}], ids=["async", "sync"])
-def test_a_data_node_has_a_slow_disk(new_lab, values, slow, event):
-    lab = build(new_lab, data=3, **values)
+@pytest.mark.parametrize("synchrony, slow, event",
+                         pairwise.sample([*itertools.product(MODES, ["n1", "n2", "n3"], ["lost_host", "crash", "switchover"])]))
+def test_a_data_node_has_a_slow_disk(new_lab, synchrony, slow, event):
+    lab = build(new_lab, data=3, synchronous=str(MODES[synchrony]))
     old, new, _ = lab.data_hosts()
     old.replctl("node", "set", "n3", "priority=0")
     slow_disk.slow_fsync(lab[slow], 2)
