@@ -445,9 +445,23 @@ def test_a_ready_standby_wins_a_tie_and_a_cascade_has_copies(lab):
         ("deep", upstream.name): "feedback_off", ("deep", cascaded.name): "ready"}, 60, "only one standby is ready")
     wait_for(lambda: "hot_standby_feedback" in primary.replctl("cluster", "show", check=False).out, 20, "a warning")
     primary.sql("insert into items values (-5)")
-    end = "select pg_current_wal_flush_lsn()"
-    wait_for(lambda: {host.value("select pg_last_wal_replay_lsn()") for host in standbys(lab)} == {primary.value(end)}, 20, "a tie")
-    new, report = promoted(lab, Host.kill_postmaster)
+
+    def crash_in_a_tie(_):
+        """The primary writes WAL of its own at any moment, which must not reach one standby alone."""
+        def tie():
+            for pid in senders:
+                processes.send(pid, signal.SIGCONT)
+            lab.wait_replicated(primary)
+            for pid in senders:
+                processes.send(pid, signal.SIGSTOP)
+            sent = {lsn for lsn, in primary.sql("select sent_lsn from pg_stat_replication where pid = any(%s)", (senders,))}
+            return len(sent) == 1 and sent == {host.value("select pg_last_wal_replay_lsn()") for host in (upstream, cascaded)}
+        senders = primary.walsenders()
+        wait_for(tie, 20, "a tie")
+        primary.kill_postmaster()
+        for pid in senders:
+            processes.send(pid, signal.SIGKILL)
+    new, report = promoted(lab, crash_in_a_tie)
     assert new is cascaded and all_intact(report) and -5 in changes(new, "deep"), report
     upstream.sql("alter system reset hot_standby_feedback")
     upstream.sql("select pg_reload_conf()")
