@@ -2,8 +2,6 @@
 import os
 import subprocess
 
-import pytest
-
 from conftest import SETTINGS, needs_product
 from lab import processes, versions
 from lab.lab import wait_for
@@ -47,10 +45,8 @@ class Cluster:
         needs_product()
         self.to, self.bin = to, programs_of(to)
         self.lab = new_lab("major")
-        if old:
-            self.lab.bin_dir = programs_of(old)
-        if version_of(self.lab.bin_dir) >= to:
-            pytest.skip(f"the servers are of PostgreSQL {version_of(self.lab.bin_dir)} already")
+        if old or version_of(self.lab.bin_dir) >= to:
+            self.lab.bin_dir = programs_of(old or 15)
         for number in range(1, data + 1):
             # pg_upgrade asks a server that runs in the folder that postmaster.pid names, and takes no relative one.
             sockets = os.path.join(self.lab.dir, f"n{number}", "run")
