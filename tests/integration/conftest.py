@@ -3,6 +3,7 @@
 A cluster serves all tests of a file. Each test leaves it whole; one that fails takes it down, and the next
 test gets a new one.
 """
+import contextlib
 import os
 import sys
 
@@ -107,6 +108,20 @@ def pytest_runtest_makereport(item, call):
 # Every lab that lives, for the report of a failure.
 _labs = []
 _shelves = []
+
+
+@contextlib.contextmanager
+def diagnosed(lab):
+    """For a fixture that makes its own lab: a failure prints the lab's logs. Closes the lab."""
+    _labs.append(lab)
+    try:
+        yield lab
+    except BaseException:   # In the fixture itself; a test's failure does not pass through here.
+        print(lab.diagnosis())
+        raise
+    finally:
+        _labs.remove(lab)
+        lab.close()
 
 
 def needs_product():

@@ -9,7 +9,7 @@ import shutil
 import psycopg2
 import pytest
 
-from conftest import SETTINGS, needs_product
+from conftest import SETTINGS, diagnosed, needs_product
 from lab import fips, processes, sandbox, settings
 from lab.host import Host
 from lab.lab import REPOSITORY, Lab, find_bin_dir, wait_for
@@ -47,14 +47,8 @@ def redhat():
         for folder in (home, BY_HAND, "/run/postgresql"):
             os.makedirs(folder)
             sandbox.give(folder)
-        lab = Lab("redhat", bin_dir=programs, fips_mode=True)
-        try:
+        with diagnosed(Lab("redhat", bin_dir=programs, fips_mode=True)) as lab:
             yield build(lab, home, programs, version)
-        except BaseException:
-            print(lab.diagnosis())
-            raise
-        finally:
-            lab.close()
 
 
 def build(lab, home, programs, version):

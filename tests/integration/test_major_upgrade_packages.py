@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from conftest import SETTINGS, needs_product
+from conftest import SETTINGS, diagnosed, needs_product
 from lab import sandbox, settings
 from lab.lab import Lab, find_bin_dir, wait_for
 from lab.overlay import memory, over
@@ -39,14 +39,8 @@ def debian():
             os.symlink(programs, "/usr/lib/postgresql/17/bin")
             os.makedirs("/run/postgresql", exist_ok=True)
             sandbox.give("/run/postgresql")
-            lab = Lab("debian")
-            try:
+            with diagnosed(Lab("debian")) as lab:
                 yield build(lab)
-            except BaseException:
-                print(lab.diagnosis())
-                raise
-            finally:
-                lab.close()
 
 
 def make_server(host, version, port):

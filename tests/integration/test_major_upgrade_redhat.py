@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from conftest import SETTINGS, needs_product
+from conftest import SETTINGS, diagnosed, needs_product
 from lab import sandbox, settings
 from lab.host import Host
 from lab.lab import Lab, find_bin_dir, wait_for
@@ -52,14 +52,8 @@ def redhat():
         settings.write_file("/usr/bin/systemctl", SYSTEMCTL, 0o755)
         for version, name in ((15, "old"), (17, "new")):
             settings.write_file(f"{OWN}/{name}.sh", SCRIPT.format(version=version, own=OWN, name=name), 0o755)
-        lab = Lab("redhat", bin_dir="/usr/pgsql-15/bin")
-        try:
+        with diagnosed(Lab("redhat", bin_dir="/usr/pgsql-15/bin")) as lab:
             yield build(lab)
-        except BaseException:
-            print(lab.diagnosis())
-            raise
-        finally:
-            lab.close()
 
 
 def build(lab):
