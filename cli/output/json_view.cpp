@@ -4,6 +4,7 @@
 
 #include "moment.hpp"
 #include "output/text.hpp"
+#include "protocol/json_text.hpp"
 
 namespace repld::cli {
 
@@ -73,7 +74,9 @@ std::vector<std::string> operation_texts(const api::cluster_summary& summary) {
 }
 
 std::string pretty(const json& value) {
-    return value.dump(2, ' ', false, json::error_handler_t::replace) + "\n";
+    std::string text;
+    protocol::append_json_text(text, value, 0);
+    return text + "\n";
 }
 
 }  // namespace repld::cli

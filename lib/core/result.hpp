@@ -45,6 +45,11 @@ public:
     T value_or(U&& other) const& {
         return has_value() ? std::get<0>(state_) : static_cast<T>(std::forward<U>(other));
     }
+    template <class U>
+    T value_or(U&& other) && {
+        if (has_value()) return std::get<0>(std::move(state_));
+        return static_cast<T>(std::forward<U>(other));
+    }
 
 private:
     T* require() {

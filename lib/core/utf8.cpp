@@ -1,12 +1,19 @@
 #include "core/utf8.hpp"
 
 #include <boost/nowide/utf/utf.hpp>
+#include <cstring>
 
 namespace repld {
 
 namespace {
 
 using utf8_traits = boost::nowide::utf::utf_traits<char>;
+
+bool is_ascii_word(const char* bytes) {
+    std::uint64_t word = 0;
+    std::memcpy(&word, bytes, sizeof word);
+    return (word & 0x8080808080808080U) == 0;
+}
 
 }  // namespace
 
@@ -20,7 +27,9 @@ std::optional<utf8_character> first_character(std::string_view text) {
 bool is_utf8(std::string_view bytes) {
     const char* const end = bytes.data() + bytes.size();
     for (const char* next = bytes.data(); next != end;) {
-        if (static_cast<unsigned char>(*next) < 0x80)
+        if (end - next >= 8 && is_ascii_word(next))
+            next += 8;
+        else if (static_cast<unsigned char>(*next) < 0x80)
             ++next;
         else if (!boost::nowide::utf::is_valid_codepoint(utf8_traits::decode(next, end)))
             return false;

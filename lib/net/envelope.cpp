@@ -5,6 +5,8 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "protocol/json_text.hpp"
+
 namespace repld::net {
 namespace {
 
@@ -16,35 +18,6 @@ constexpr std::array all_types{
 repld::error malformed(std::string detail) {
     return repld::error{
         .code = errc::protocol, .message = "malformed message", .detail = std::move(detail)};
-}
-
-// The reason for not parsing the text; empty: there is none. Keys count as values.
-std::string too_much(std::string_view text, std::size_t values_max) {
-    std::size_t depth = 0;
-    std::size_t values = 1;
-    for (std::size_t i = 0; i < text.size(); ++i) {
-        switch (text[i]) {
-            case '"':
-                for (++i; i < text.size() && text[i] != '"'; ++i)
-                    if (text[i] == '\\') ++i;
-                break;
-            case '[':
-            case '{':
-                if (++depth > json_depth_max) return "The JSON text is nested too deeply.";
-                ++values;
-                break;
-            case ']':
-            case '}':
-                if (depth > 0) --depth;
-                break;
-            case ',':
-            case ':': ++values; break;
-            default: break;
-        }
-        if (values > values_max)
-            return fmt::format("The JSON text has more than {} values.", values_max);
-    }
-    return {};
 }
 
 std::optional<envelope_type> parse_type(const std::string& name) {
@@ -92,8 +65,9 @@ const char* to_string(envelope_type type) noexcept {
 std::string encode_envelope(const envelope& e) {
     // As text, since a JSON value of the whole would need a copy of the body.
     std::string text(envelope_head);
-    text += e.body.dump(-1, ' ', false, json::error_handler_t::replace);
-    return text += envelope_tail(e.type, e.id);
+    protocol::append_json_text(text, e.body);
+    text += envelope_tail(e.type, e.id);
+    return text;
 }
 
 std::string wrap_message(std::string_view body) {
@@ -108,9 +82,10 @@ const std::string& ping_text() {
 }
 
 result<envelope> decode_envelope(std::string_view text, std::size_t values_max) {
-    if (auto why = too_much(text, values_max); !why.empty()) return malformed(std::move(why));
-    json whole = json::parse(text.begin(), text.end(), nullptr, false);
-    if (whole.is_discarded() || !whole.is_object()) return malformed("It is not a JSON object.");
+    auto parsed = protocol::parse_json(text, values_max);
+    if (!parsed) return malformed(parsed.error().detail);
+    json& whole = *parsed;
+    if (!whole.is_object()) return malformed("It is not a JSON object.");
     const auto version = whole.find("v");
     if (version == whole.end() || !version->is_number_integer()) {
         return malformed("It has no version.");

@@ -38,10 +38,9 @@ struct envelope {
     json body{};
 };
 
-// Texts beyond these limits are refused before parsing. Copying and destroying deeply nested JSON
-// recurses, and a few megabytes of small values would hold up the event loop for seconds, which
-// costs a leader its lease. The agreed value with 100 members and 1,000 timelines has 15,000.
-inline constexpr std::size_t json_depth_max = 64;
+// The parser stops at this limit. A few megabytes of small values would hold up the event loop for
+// seconds, which costs a leader its lease. The agreed value with 100 members and 1,000 timelines
+// has 15,000.
 inline constexpr std::size_t json_values_max = 200000;
 // For texts from strangers and clients.
 inline constexpr std::size_t json_values_max_client = 5000;

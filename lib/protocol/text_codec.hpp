@@ -14,14 +14,10 @@
 #include <vector>
 
 #include "protocol/fields.hpp"
+#include "protocol/json_text.hpp"
 #include "protocol/state_codec.hpp"
 
 namespace repld::protocol {
-
-// True: the character is written into JSON text as it is.
-[[nodiscard]] constexpr bool is_plain(char c) {
-    return c >= ' ' && c <= '~' && c != '"' && c != '\\';
-}
 
 template <std::integral T>
 void append_json(std::string& out, T value) {
@@ -35,10 +31,7 @@ void append_json(std::string& out, T value) {
 }
 // Replaces invalid UTF-8 by U+FFFD.
 inline void append_json(std::string& out, std::string_view text) {
-    if (std::all_of(text.begin(), text.end(), is_plain))
-        out.append(1, '"').append(text).append(1, '"');
-    else
-        out += json(text).dump(-1, ' ', false, json::error_handler_t::replace);
+    append_json_string(out, text);
 }
 inline void append_json(std::string& out, const ballot& b) {
     append_json(out += '[', b.term);

@@ -66,7 +66,7 @@ set(parsers
   postgres/client/conninfo.cpp postgres/format/controldata.cpp postgres/format/data_mode.cpp
   postgres/format/settings_file.cpp postgres/format/wal_file.cpp postgres/rewind/rewind_fork.cpp
   postgres/server/postmaster.cpp postgres/server/server_title.cpp
-  process/proc_table.cpp
+  process/proc_table.cpp protocol/json_text.cpp
   storage/posix_file.cpp storage/register_file.cpp storage/register_reserve.cpp
   storage/register_store.cpp)
 list(TRANSFORM parsers PREPEND ${lib}/)
