@@ -193,10 +193,10 @@ net::mesh_callbacks local_node::callbacks_for(const node_hooks& hooks) {
         changes.notify();
     };
     calls.on_link = [this, on = hooks.on_link](node_id to, bool up, const net::hello&) {
-        if (up) return on(to);
+        if (up) on(to);
         // The mesh may be in the middle of a change that the core has caused.
-        asio::post(loop, [this, to, alive = std::weak_ptr(alive_)] {
-            if (!alive.expired()) core.feed(link_measured{to});
+        asio::post(loop, [this, to, up, alive = std::weak_ptr(alive_)] {
+            if (!alive.expired()) core.feed(up ? event(link_opened{to}) : link_measured{to});
         });
     };
     calls.on_round_trip = [this](node_id to, duration time) {

@@ -43,6 +43,10 @@ struct cluster_continued {
     node_set members{};   // of that value
 };
 
+struct link_opened {
+    node_id peer = 0;
+};
+
 // R53
 struct link_measured {
     node_id peer = 0;
@@ -242,6 +246,6 @@ struct promotion_judged {
 
 using event = std::variant<tick, message_received, disk_done, server_seen, server_task_done,
                            operator_request, guard_done, fence_command_done, promotion_judged,
-                           replaced_after_force, link_measured, cluster_continued>;
+                           replaced_after_force, link_opened, link_measured, cluster_continued>;
 
 }  // namespace repld

@@ -184,6 +184,10 @@ void node::hand_on(const message_received& m) {
                m.body);
 }
 
+void node::handle(const link_opened& e) {
+    leader_.hear(e);
+}
+
 void node::handle(const link_measured& e) {
     if (!e.round_trip) return out_.speeds().forget(e.peer);
     out_.speeds().note_round_trip(e.peer, *e.round_trip);

@@ -96,6 +96,7 @@ private:
     void handle(const server_task_done& e);
     void handle(const operator_request& e);
     void handle(const guard_done& e);
+    void handle(const link_opened& e);
     void handle(const link_measured& e);
     void handle(const fence_command_done& e) { fencing_.done(e); }
     void handle(const promotion_judged& e) { objection_.hear(e); }

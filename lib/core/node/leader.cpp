@@ -375,6 +375,11 @@ void leader::hear(const envelope& from, const grant_answer& m) {
     if (lacks && reign_.goes_on()) rounds_.send_extra(from.from);
 }
 
+void leader::hear(const link_opened& e) {
+    if (reign_.goes_on() && rounds_.sent_value().find(e.peer) != nullptr)
+        rounds_.send_next_round_by(now_);
+}
+
 void leader::hear_guard(const guard_done& e, bool armed) {
     if (pause_.waits_for(e.order)) return end_pause_armed(e.ok);
     if (leaving_.waits_for(e.order)) return leaving_.hear_guard();

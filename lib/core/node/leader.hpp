@@ -40,6 +40,8 @@ public:
     void hear(const envelope& from, const grant_answer& m);
     void hear(const envelope& from, const promise_answer& m) { next_.hear(from.from, m); }
     void hear(const envelope& from, const handover_answer& m) { switchover_.hear(from, m); }
+    // A member that has just joined or restarted need not wait for the next heartbeat.
+    void hear(const link_opened& e);
     void hear_guard(const guard_done& e, bool armed);
     // R12: a clock that jumped voids the lease.
     void hear(const tick& e);

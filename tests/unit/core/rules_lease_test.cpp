@@ -385,6 +385,19 @@ TEST_CASE("R60: a notice of a later primary fences, and tells of the removal") {
     CHECK(holds_and_is_needed(rule::fence_on_higher_leader, violated));
 }
 
+TEST_CASE("a member whose link opens hears from the leader at once") {
+    lone_node leader(stored(2));
+    leader.lead({2, 3});
+    const auto contacts = [&leader](node_id peer) {
+        leader.forget();
+        leader.feed(link_opened{peer});
+        leader.pass(10ms);
+        return leader.last<heartbeat>(3) != nullptr || leader.last<accept>(3) != nullptr;
+    };
+    CHECK_FALSE(contacts(77));
+    CHECK(contacts(3));
+}
+
 TEST_CASE("R60: a notice of a later era fences") {
     const auto violated = [] {
         lone_node leader(stored(2));
