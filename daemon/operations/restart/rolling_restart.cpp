@@ -179,7 +179,11 @@ task<result<void>> rolling_restart::wait_for_standbys(node_id catching_up) {
         for (const node_id id : expected_) {
             const node_status* status = node_.peers.status(id);
             if (node_.cluster.find(id) == nullptr || journal_.delayed.contains(id)) continue;
-            const lsn replay = status != nullptr ? status->replay : lsn{};
+            // A quiet standby observes its server only once a second.
+            lsn replay = status != nullptr ? status->replay : lsn{};
+            for (const standby_seen& each : node_.server->last().core.standbys)
+                if (each.id == id && each.connections == 1)
+                    replay = std::max(replay, each.replayed);
             // It can confirm commits in place of the standby that is stopped next.
             const bool steps_in = effect == absence_effect::degrades &&
                                   is_due_as_synchronous(*node_.cluster.state(), id);

@@ -391,8 +391,12 @@ void status_exchange::receive(node_id from, const json& body) {
     if (cluster_.state() != nullptr && cluster_.find(from) == nullptr) return;
     const auto status = decode_status(body);
     if (!status || status->id != from) return;
+    // The synchronous set follows from the primary's observations.
+    const node_status& before = sources_.board.last(from);
+    const bool concerns_set =
+        status->shutting_down || before.shutting_down || (status->streaming && !before.streaming);
     store(*status, platform::boot_now());
-    if (status->shutting_down && cluster_.leads()) server_->observe_soon();
+    if (concerns_set && cluster_.leads()) server_->observe_soon();
     if (sources_.archive) sources_.archive->learn(*status);
     sources_.proofs.meet(from, {status->certificate, status->certificate_begin});
 }
