@@ -31,6 +31,9 @@ struct probe_result {
     // Of the server that answered a query, as in node_status. Not sent.
     std::string started_at{};
     bool other_server = false;  // of this cluster has answered in place of the node's
+    // As the server that answered a query sees it. With NAT or a second network, that is not the
+    // advertised one. Not sent.
+    std::string client_address{};
 
     void fields(auto& field) {
         API_FIELDS(failure);

@@ -5,7 +5,6 @@
 #include "features/parameters/diff.hpp"
 #include "node/gather.hpp"
 #include "postgres/client/connection.hpp"
-#include "postgres/client/conninfo.hpp"
 #include "schema/hba_lines.hpp"
 #include "server/inspect/reach.hpp"
 
@@ -16,18 +15,6 @@ namespace {
 using logins_reply = api::reply<api::logins_response>;
 
 constexpr duration logins_limit = std::chrono::seconds(10);
-
-// It may not be this host's advertised address, as with NAT or a second network.
-task<std::string> address_seen_by(node_services node, node_id server) {
-    auto conninfo = postgres::conninfo::parse(node.host.conninfo.upstream(server));
-    if (!conninfo) co_return std::string();
-    conninfo->set("application_name", probe_application_name);
-    const auto session = co_await postgres::connection::open(conninfo->to_string(), probe_limit);
-    if (!session) co_return std::string();
-    const auto rows = co_await (*session)->query_simple(
-        "SELECT pg_catalog.host(pg_catalog.inet_client_addr()) AS address", probe_limit);
-    co_return rows ? rows->text(0, "address") : std::string();
-}
 
 task<api::probe_result> test_local_login(std::string conninfo) {
     const auto session = co_await postgres::connection::open(std::move(conninfo), probe_limit);
@@ -42,7 +29,7 @@ task<logins_reply> test_logins(node_services node, api::logins_request request) 
     const auto sql = co_await probe_upstream(node.host, node.cluster, request.to, sql_kind::query);
     const auto replication = co_await probe_upstream(node.host, node.cluster, request.to);
     tested.probes = {{api::probe::sql, sql}, {api::probe::replication, replication}};
-    if (sql.ok) tested.address = co_await address_seen_by(node, request.to);
+    tested.address = sql.client_address;
     if (sql.rejected_by_hba) tested.address = schema::refused_host(sql.failure, "");
     co_return tested;
 }

@@ -93,14 +93,16 @@ task<api::probe_result> probe_server(std::string conninfo, sql_kind kind,
                           ? "IDENTIFY_SYSTEM"
                           : "SELECT system_identifier::text AS systemid, extract(epoch FROM "
                             "pg_catalog.pg_postmaster_start_time())::text "
-                            "AS started_at FROM pg_catalog.pg_control_system()";
+                            "AS started_at, pg_catalog.host(pg_catalog.inet_client_addr()) "
+                            "AS client FROM pg_catalog.pg_control_system()";
     const auto rows =
         co_await (*opened)->query_simple(std::move(sql), deadline - platform::boot_now());
     if (!rows) co_return failed_probe(rows.error());
     const std::string theirs = rows->empty() ? std::string() : rows->text(0, "systemid");
     if (theirs == fmt::to_string(system_identifier))
-        co_return api::probe_result{
-            .ok = true, .started_at = kind == sql_kind::query ? rows->text(0, "started_at") : ""};
+        co_return api::probe_result{.ok = true,
+                                    .started_at = rows->text(0, "started_at"),
+                                    .client_address = rows->text(0, "client")};
     co_return api::probe_result{
         false,
         fmt::format("the server at that address belongs to another cluster (system identifier {})",
