@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdlib>
 #include <numeric>
+#include <utility>
 
 #include <spdlog/fmt/fmt.h>
 
@@ -31,27 +32,27 @@ std::size_t total_width(const std::vector<std::size_t>& widths) {
                            });
 }
 
-std::string row_text(const std::vector<cell>& row, const std::vector<std::size_t>& widths,
-                     colours use) {
-    std::vector<std::vector<std::string>> parts(row.size());
-    std::size_t height = 1;
-    for (std::size_t i = 0; i < row.size(); ++i) {
-        if (widths[i] > 0) parts[i] = wrap_text(row[i].text, widths[i]);
-        height = std::max(height, parts[i].size());
-    }
-    std::string lines;
-    for (std::size_t level = 0; level < height; ++level) {
-        std::string line;
+// Cells that are too wide continue on further lines.
+void append_row(std::string& lines, const std::vector<cell>& row,
+                const std::vector<std::size_t>& widths, colours use) {
+    std::vector<std::string_view> rests;
+    rests.reserve(row.size());
+    for (const cell& each : row) rests.emplace_back(each.text);
+    for (bool continues = true; std::exchange(continues, false);) {
+        const std::size_t start = lines.size();
         for (std::size_t i = 0; i < row.size(); ++i) {
             if (widths[i] == 0) continue;
-            const std::string part = level < parts[i].size() ? parts[i][level] : "";
-            line += line.empty() ? " " : " | ";
-            line += part.empty() ? part : tinted(part, row[i].colour, use);
-            line.append(widths[i] - display_width(part), ' ');
+            const std::string_view part = take_line(rests[i], widths[i]);
+            continues = continues || !rests[i].empty();
+            lines += lines.size() == start ? " " : " | ";
+            if (part.empty() || use == colours::off)
+                lines += part;
+            else
+                lines += tinted(std::string(part), row[i].colour, use);
+            lines.append(widths[i] - display_width(part), ' ');
         }
-        lines += line.erase(line.find_last_not_of(' ') + 1) + '\n';
+        lines.erase(lines.find_last_not_of(' ') + 1) += '\n';
     }
-    return lines;
 }
 
 }  // namespace
@@ -96,18 +97,20 @@ std::string table::text(colours use, std::size_t limit) const {
         if (widest <= column_width_least) break;
         --widest;
     }
-    std::string lines = row_text({header_.begin(), header_.end()}, shown, use);
+    std::string lines;
+    append_row(lines, {header_.begin(), header_.end()}, shown, use);
     std::string rule;
     for (const std::size_t width : shown)
         if (width > 0) rule += (rule.empty() ? "" : "+") + std::string(width + 2, '-');
     lines += rule + '\n';
-    for (const auto& row : rows_) lines += row_text(row, shown, use);
+    for (const auto& row : rows_) append_row(lines, row, shown, use);
     if (!dropped.empty()) lines += fmt::format("(--wide adds: {})\n", fmt::join(dropped, ", "));
     return lines;
 }
 
 std::string csv_field(const std::string& text) {
-    if (text.find_first_of(",\"\r\n") == std::string::npos) return text;
+    const auto needs_quotes = [](char c) { return c == ',' || c == '"' || c == '\r' || c == '\n'; };
+    if (std::ranges::none_of(text, needs_quotes)) return text;
     std::string quoted = "\"";
     for (const char c : text) {
         if (c == '"') quoted += '"';

@@ -62,20 +62,21 @@ std::string wrap_prose(std::string_view text, std::size_t width) {
     return wrapped;
 }
 
+std::string_view take_line(std::string_view& text, std::size_t width) {
+    std::size_t end = text.size() <= width ? text.size() : 0;  // of the first `width` characters
+    for (std::size_t columns = 0; end < text.size(); ++end)
+        if ((columns += display_width(text.substr(end, 1))) > width) break;
+    if (end == text.size()) return std::exchange(text, {});
+    const std::size_t space = text.rfind(' ', end);
+    const bool at_space = space != std::string_view::npos && space > text.find_first_not_of(' ');
+    const std::string_view line = text.substr(0, at_space ? space : end);
+    text.remove_prefix(at_space ? space + 1 : end);
+    return line;
+}
+
 std::vector<std::string> wrap_text(std::string_view text, std::size_t width) {
     std::vector<std::string> lines;
-    for (;;) {
-        std::size_t end = 0;  // of the first `width` characters
-        for (std::size_t columns = 0; end < text.size(); ++end)
-            if ((columns += display_width(text.substr(end, 1))) > width) break;
-        if (end == text.size()) break;
-        const std::size_t space = text.rfind(' ', end);
-        const bool at_space =
-            space != std::string_view::npos && space > text.find_first_not_of(' ');
-        lines.emplace_back(text.substr(0, at_space ? space : end));
-        text.remove_prefix(at_space ? space + 1 : end);
-    }
-    lines.emplace_back(text);
+    while (lines.empty() || !text.empty()) lines.emplace_back(take_line(text, width));
     return lines;
 }
 

@@ -21,6 +21,8 @@ namespace repld::cli {
 // Columns on a terminal, one per code point. Precondition: valid UTF-8 (printable() makes it so).
 [[nodiscard]] std::size_t display_width(std::string_view text) noexcept;
 
+// Removes the first line of wrap_text() from `text`, and returns it.
+[[nodiscard]] std::string_view take_line(std::string_view& text, std::size_t width);
 // Lines of at most `width` columns, broken at spaces where possible. Precondition: width > 0.
 [[nodiscard]] std::vector<std::string> wrap_text(std::string_view text, std::size_t width);
 

@@ -22,13 +22,24 @@ struct event_entry {
     }
 };
 
+// Stored events as one JSON string. As objects they take five times as long to send.
+struct packed_events {
+    std::vector<event_entry> events{};
+};
+template <>
+struct wire<packed_events> {
+    static json write(const packed_events& value);
+    static packed_events read(const json& from, strictness);
+};
+
 struct events_response {
-    std::vector<event_entry> events{};  // the newest first
-    bool more = false;                  // there is another page
+    std::vector<event_entry> events{};      // the newest first
+    std::optional<packed_events> packed{};  // instead, if the request allows it
+    bool more = false;                      // there is another page
 
     void fields(auto& field) {
         API_FIELDS(events);
-        API_FIELDS_IF_SET(more);
+        API_FIELDS_IF_SET(packed, more);
     }
 };
 
@@ -47,10 +58,11 @@ struct events_request {
     std::optional<std::int64_t> after{};
     bool pages = false;      // the client asks for further pages
     bool unwritten = false;  // include the events that wait in the daemons
+    bool packed = false;     // with `before`: a longer page, as packed_events
 
     void fields(auto& field) {
         API_FIELDS(limit, all);
-        API_FIELDS_IF_SET(node_name, event, before, after, pages, unwritten);
+        API_FIELDS_IF_SET(node_name, event, before, after, pages, unwritten, packed);
         field.if_set("node_id", node);
     }
 };

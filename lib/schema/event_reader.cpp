@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "platform/parse_number.hpp"
 #include "postgres/client/connection.hpp"
 
 namespace repld::schema {
@@ -28,17 +29,17 @@ error no_schema(const error& reason) {
                  "repld creates it on the primary. Connect to the cluster's metadata database."};
 }
 
-event_row to_row(const postgres::row_set& set, std::size_t row) {
-    event_row event;
-    event.id = set.number(row, "id").value_or(0);
-    event.time = set.text(row, "time");
-    event.node = static_cast<node_id>(set.number(row, "node_id").value_or(0));
-    event.node_name = set.text(row, "node_name");
-    event.event = set.text(row, "event");
-    event.successful = set.flag(row, "successful");
-    event.details = set.text(row, "details");
-    event.evidence = set.text(row, "evidence");
-    return event;
+// In the order of the columns of select_events.
+event_row to_row(std::vector<postgres::row_set::value>& values) {
+    const auto text = [&values](std::size_t i) { return std::move(values.at(i)).value_or(""); };
+    return {.id = platform::parse_number<std::int64_t>(text(0)).value_or(0),
+            .time = text(1),
+            .node = platform::parse_number<node_id>(text(2)).value_or(0),
+            .node_name = text(3),
+            .event = text(4),
+            .successful = text(5) == "t",
+            .details = text(6),
+            .evidence = text(7)};
 }
 
 }  // namespace
@@ -49,7 +50,7 @@ task<result<std::vector<event_row>>> read_events(postgres::connection& on, event
     if (filter.node) parameters[0] = std::to_string(*filter.node);
     parameters[1] = filter.node_name;
     parameters[2] = filter.event;
-    constexpr int page = events_page;
+    const auto page = static_cast<int>(filter.page);
     parameters[3] = std::to_string(filter.all ? page : std::clamp(filter.limit, 1, page));
     if (filter.after) parameters[4] = std::to_string(*filter.after);
     if (filter.before) parameters[5] = std::to_string(*filter.before);
@@ -57,7 +58,7 @@ task<result<std::vector<event_row>>> read_events(postgres::connection& on, event
     std::string question = select_events;
     question += oldest_first ? "ORDER BY e.id" : "ORDER BY e.event_time DESC, e.id DESC";
     question += " LIMIT $4::integer";
-    const auto found = co_await on.query(std::move(question), std::move(parameters), limit);
+    auto found = co_await on.query(std::move(question), std::move(parameters), limit);
     if (!found) {
         const auto state = postgres::sqlstate_of(found.error());
         // undefined_table, invalid_schema_name
@@ -66,7 +67,7 @@ task<result<std::vector<event_row>>> read_events(postgres::connection& on, event
     }
     std::vector<event_row> events;
     events.reserve(found->size());
-    for (std::size_t row = 0; row < found->size(); ++row) events.push_back(to_row(*found, row));
+    for (auto& values : found->rows) events.push_back(to_row(values));
     // A node that had no leader to tell hands over everything at once, so ids are no order of time.
     if (oldest_first) {
         std::reverse(events.begin(), events.end());

@@ -16,7 +16,7 @@ class connection;
 
 namespace repld::schema {
 
-// The most that one call returns: the daemon that reads them has a lease to renew.
+// The most that one call returns by default: the daemon that reads them has a lease to renew.
 inline constexpr std::size_t events_page = 1000;
 
 struct event_filter {
@@ -28,6 +28,7 @@ struct event_filter {
     std::optional<std::int64_t> before{};  // only those that come after the one with this id
     // Only those with a higher id, and of these the lowest: a reader that follows misses none.
     std::optional<std::int64_t> after{};
+    std::size_t page = events_page;
 };
 
 // Newest first, by the clocks of the nodes that told of them. `time` comes in UTC ("2026-07-01

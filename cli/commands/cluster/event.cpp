@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <future>
 #include <memory>
 #include <utility>
 
@@ -10,6 +11,7 @@
 #include "commands/commands.hpp"
 #include "follow.hpp"
 #include "output/text.hpp"
+#include "protocol/json_text.hpp"
 #include "shared_options.hpp"
 
 namespace repld::cli {
@@ -30,10 +32,15 @@ struct event_options {
     std::string event;
 };
 
-std::vector<cell> csv_row(const api::event_entry& e) {
-    return {
-        e.id ? fmt::to_string(*e.id) : "", e.time,   fmt::to_string(e.node), e.node_name, e.event,
-        e.successful ? "t" : "f",          e.details};
+std::string csv_line(const api::event_entry& e) {
+    return fmt::format("{},{},{},{},{},{},{}\n", e.id ? fmt::to_string(*e.id) : "",
+                       csv_field(e.time), e.node, csv_field(e.node_name), csv_field(e.event),
+                       e.successful ? 't' : 'f', csv_field(e.details));
+}
+
+void make_printable(api::event_entry& e) {
+    for (std::string* text : {&e.time, &e.node_name, &e.event, &e.details})
+        *text = printable(*text);
 }
 
 // The member names of the JSON form.
@@ -48,11 +55,13 @@ class event_printer {
 public:
     explicit event_printer(const session& s) : s_(s) {}
 
-    void print(const json& events) {
-        if (s_.out.format == output_format::as_json)
+    void print(std::vector<api::event_entry> events) {
+        if (s_.out.format == output_format::as_json) {
             print_json(events);
-        else
-            print_rows(decode_printable<api::events_response>({{"events", events}}).events);
+        } else {
+            std::ranges::for_each(events, make_printable);
+            print_rows(events);
+        }
         is_first_ = false;
     }
 
@@ -63,28 +72,26 @@ public:
 
 private:
     // As pretty() would print the whole list.
-    void print_json(const json& events) {
-        constexpr std::string_view head = "{\n  \"events\": [";
-        constexpr std::string_view tail = "\n  ]\n}\n";
-        if (is_first_) s_.out.print(head);
-        if (events.empty()) return;
-        const std::string page = pretty({{"events", events}});
-        if (std::exchange(has_events_, true)) s_.out.print(",");
-        s_.out.print(
-            std::string_view(page).substr(head.size(), page.size() - head.size() - tail.size()));
+    void print_json(const std::vector<api::event_entry>& events) {
+        std::string text = is_first_ ? "{\n  \"events\": [" : "";
+        for (const api::event_entry& e : events) {
+            text += std::exchange(has_events_, true) ? ",\n    " : "\n    ";
+            protocol::append_json_text(text, api::encode(e), 2);
+        }
+        s_.out.print(text);
     }
 
     void print_rows(const std::vector<api::event_entry>& events) {
         if (s_.out.format == output_format::as_csv) {
-            table rows(csv_names());
-            for (const api::event_entry& e : events) rows.add(csv_row(e));
-            return print_lines(rows.csv(), 1);
+            if (is_first_) s_.out.print(table(csv_names()));
+            for (const api::event_entry& e : events) s_.out.print(csv_line(e));
+            return;
         }
         // A narrow terminal would leave the details a column of a few characters.
         constexpr std::size_t table_width_least = 140;
         const table rows = table_of(events);
         if (is_first_) is_table_ = rows.fits(s_.out.width) || s_.out.width >= table_width_least;
-        if (is_table_) return print_lines(rows.text(s_.out.stdout_colours, s_.out.width), 2);
+        if (is_table_) return print_lines(rows.text(s_.out.stdout_colours, s_.out.width));
         for (const api::event_entry& e : events) {
             s_.out.print_wrapped(fmt::format("{}  {}  {}{}\n", e.time, e.node_name, e.event,
                                              e.successful ? "" : " (failed)"));
@@ -109,7 +116,8 @@ private:
         return rows;
     }
 
-    void print_lines(std::string_view text, int header_lines) const {
+    void print_lines(std::string_view text) const {
+        constexpr int header_lines = 2;
         for (int i = 0; !is_first_ && i < header_lines; ++i)
             text.remove_prefix(text.find('\n') + 1);
         s_.out.print(text);
@@ -151,12 +159,7 @@ std::string event_line(const session& s, const json& event) {
     if (s.out.format == output_format::as_json)
         return event.dump(-1, ' ', false, json::error_handler_t::replace) + "\n";
     const auto e = decode_printable<api::event_entry>(event);
-    if (s.out.format == output_format::as_csv) {
-        std::string line;
-        for (const auto& field : csv_row(e))
-            line += (line.empty() ? "" : ",") + csv_field(field.text);
-        return line + "\n";
-    }
+    if (s.out.format == output_format::as_csv) return csv_line(e);
     return fmt::format("{}  {}  {}  {}\n", e.time, e.node_name,
                        tinted(e.event + (e.successful ? "" : " FAILED"),
                               e.successful ? tint::none : tint::bad, s.out.stdout_colours),
@@ -202,36 +205,44 @@ exit_code follow_events(session& s, api::events_request question, std::uint32_t 
     }
 }
 
-// Of the last one in the table. Others, which no leader has written yet, have none.
-std::int64_t last_id(const json& events) {
-    for (auto event = events.rbegin(); event != events.rend(); ++event)
-        if (const std::int64_t id = id_of(*event); id != 0) return id;
-    return 0;
+// Errors: protocol.
+result<api::events_response> read_page(const json& answer) {
+    auto page = api::decode<api::events_response>(answer);
+    if (page && page->packed) page->events = std::move(page->packed->events);
+    return page;
 }
 
-// A daemon sends some at a time and says that there are more. False: a later page failed.
-bool print_pages(session& s, api::events_request question, const event_options& options,
-                 json result) {
+// Also decodes it, since this runs beside the printing of the page before.
+result<api::events_response> fetch_page(const session& s, const api::events_request& question) {
+    const auto host = load_host_settings(s.config_file);
+    if (!host) return host.error();
+    const auto answer = ask_local(*host, to_request(question), {reading_limit}, {});
+    if (!answer) return answer.error();
+    if (const auto& failure = answer->failure) return *failure;
+    return read_page(answer->result);
+}
+
+// A daemon sends some events at a time, and says whether there are more.
+result<void> print_pages(const session& s, api::events_request question, const json& first) {
     event_printer printer(s);
-    std::size_t count = 0;
-    for (;;) {
-        const json& events = array_of(result, "events");
-        printer.print(events);
-        count += events.size();
-        if (bool_of(result, "more") != true || events.empty()) break;
-        if (!options.all && count >= options.limit) break;
-        if (!console::flush()) return true;  // main reports it
-        question.before = last_id(events);
-        if (!options.all) question.limit = static_cast<int>(options.limit - count);
-        auto next = ask(s, to_request(question), {reading_limit});
-        if (!next.answer) return false;
-        const json& page = array_of(next.answer->result, "events");
-        // A daemon that does not know "before" would send the same page for ever.
-        if (page.empty() || id_of(page.front()) == id_of(events.front())) break;
-        result = std::move(next.answer->result);
+    question.packed = true;
+    for (auto page = read_page(first);;) {
+        if (!page) return page.error();
+        if (!question.all) question.limit -= static_cast<int>(page->events.size());
+        // Events that no leader has stored yet have no id.
+        const auto stored = std::ranges::find_last_if(page->events, [](auto& e) { return !!e.id; });
+        std::future<result<api::events_response>> next;
+        if (page->more && question.limit > 0 && !stored.empty()) {
+            question.before = stored.front().id;
+            next = std::async(std::launch::async, fetch_page, std::cref(s), question);
+        }
+        printer.print(std::move(page->events));
+        if (!next.valid()) break;
+        if (!console::flush()) return {};  // main reports it
+        page = next.get();
     }
     printer.finish();
-    return true;
+    return {};
 }
 
 exit_code run_event(session& s, const event_options& options) {
@@ -242,8 +253,10 @@ exit_code run_event(session& s, const event_options& options) {
     if (options.follow) return follow_events(s, question, options.count);
     auto [code, answer] = ask(s, to_request(question), {reading_limit});
     if (!answer) return code;
-    return print_pages(s, question, options, std::move(answer->result)) ? code
-                                                                        : exit_code::unreachable;
+    const auto printed = print_pages(s, question, answer->result);
+    if (printed) return code;
+    s.out.fail(printed.error());
+    return exit_code::unreachable;
 }
 
 }  // namespace

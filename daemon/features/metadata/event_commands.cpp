@@ -12,6 +12,7 @@
 #include "node/event_message.hpp"
 #include "node/gather.hpp"
 #include "postgres/client/connection.hpp"
+#include "protocol/json_text.hpp"
 #include "schema/cleanup.hpp"
 
 namespace repld {
@@ -23,6 +24,9 @@ constexpr duration events_connect_limit = std::chrono::seconds(2);
 constexpr duration events_read_limit = std::chrono::seconds(5);
 constexpr duration cleanup_limit = std::chrono::seconds(60);
 constexpr double days_max = 36500;
+// This takes the event loop about as long as a page of JSON objects.
+constexpr std::size_t packed_page = 5 * schema::events_page;
+constexpr std::size_t packed_bytes_max = std::size_t{2} << 20U;  // fits a frame with any escapes
 
 bool is_wanted(const schema::event_row& event, const schema::event_filter& filter) {
     return (!filter.node || event.node == *filter.node) &&
@@ -82,38 +86,64 @@ error refusal_of_witness(const cluster_service& cluster, const peer_service& pee
             fmt::format("Run the command on \"{}\" ({}).", best->name, best->address)};
 }
 
-api::event_entry entry_of(const schema::event_row& e) {
-    api::event_entry entry{{}, e.time, e.node, e.node_name, e.event, e.successful, e.details};
-    if (e.id != 0) entry.id = e.id;
-    if (json evidence = json::parse(e.evidence, nullptr, false); !evidence.is_discarded())
-        entry.evidence = std::move(evidence);
-    return entry;
+api::event_entry entry_of(schema::event_row e) {
+    return {e.id != 0 ? std::optional(e.id) : std::nullopt,
+            std::move(e.time),
+            e.node,
+            std::move(e.node_name),
+            std::move(e.event),
+            e.successful,
+            std::move(e.details),
+            e.evidence.empty() ? json() : protocol::parse_json(e.evidence).value_or(json())};
+}
+
+api::events_response pack_events(std::vector<schema::event_row> rows, bool more) {
+    api::packed_events packed;
+    packed.events.reserve(rows.size());
+    std::size_t bytes = 0;
+    for (auto row = rows.begin(); row != rows.end() && bytes < packed_bytes_max; ++row) {
+        bytes += row->details.size() + row->evidence.size();
+        packed.events.push_back(entry_of(std::move(*row)));
+    }
+    more = more || packed.events.size() < rows.size();
+    return {.packed = std::move(packed), .more = more};
+}
+
+task<result<std::vector<schema::event_row>>> read_event_page(const node_services& s,
+                                                             schema::event_filter filter) {
+    auto opened =
+        co_await postgres::connection::open(s.host.conninfo.metadata(), events_connect_limit);
+    if (!opened) co_return opened.error();
+    co_return co_await schema::read_events(**opened, std::move(filter), events_read_limit);
 }
 
 task<api::reply<api::events_response>> list_events(const node_services& s,
                                                    api::events_request request) {
     if (!s.cluster.durable().in_cluster()) co_return s.cluster.not_in_a_cluster();
     if (!s.server) co_return refusal_of_witness(s.cluster, s.peers);
-    const schema::event_filter filter{request.limit,     request.all,   request.node,
-                                      request.node_name, request.event, request.before,
-                                      request.after};
+    const bool packs = request.packed && request.before;
+    schema::event_filter filter{
+        request.limit, request.all,    request.node,  request.node_name,
+        request.event, request.before, request.after, packs ? packed_page : schema::events_page};
     // A client that follows the events, or turns a page, gets these when they are written.
     const node_view v = s.cluster.view();
     unwritten_events more;
     if (request.unwritten && !request.after && !request.before && s.cluster.state() != nullptr &&
         (v.leader == 0 || !v.writable))
         more = co_await collect_unwritten(s);
-    auto opened =
-        co_await postgres::connection::open(s.host.conninfo.metadata(), events_connect_limit);
-    if (!opened) co_return opened.error();
-    auto rows = co_await schema::read_events(**opened, filter, events_read_limit);
+    auto rows = co_await read_event_page(s, filter);
+    // With very long events, a long page is more than a session accepts.
+    if (!rows && packs && rows.error().code == errc::protocol) {
+        filter.page = schema::events_page;
+        rows = co_await read_event_page(s, filter);
+    }
     if (!rows) co_return rows.error();
     api::events_response response;
-    response.more = rows->size() == schema::events_page &&
-                    (filter.all || filter.limit > static_cast<int>(schema::events_page));
-    for (const schema::event_row& e :
-         with_unwritten(std::move(*rows), std::move(more.rows), filter))
-        response.events.push_back(entry_of(e));
+    response.more =
+        rows->size() == filter.page && (filter.all || std::cmp_greater(filter.limit, filter.page));
+    if (packs) co_return pack_events(std::move(*rows), response.more);
+    for (schema::event_row& e : with_unwritten(std::move(*rows), std::move(more.rows), filter))
+        response.events.push_back(entry_of(std::move(e)));
     if (response.more && !request.pages)
         more.notices.push_back(
             fmt::format("showing only the latest {} events", schema::events_page));
