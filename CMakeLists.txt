@@ -136,7 +136,7 @@ add_subdirectory(lib)
 add_subdirectory(daemon)
 add_subdirectory(cli)
 # These wait for disks and networks. With -O1 they are compiled in two thirds of the time.
-foreach(target repld repld_daemon repld_cli repld_import repld_lost_rows repld_net repld_postgres repld_schema)
+foreach(target repld repld_daemon repld_cli repld_import repld_net repld_postgres repld_schema)
   target_compile_options(${target} PRIVATE $<$<CONFIG:RelWithDebInfo>:-O1>)
 endforeach()
 if(REPLD_SANITIZE MATCHES undefined AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")

@@ -1,2 +1,2 @@
 repld_library(repld_lost_rows)
-target_link_libraries(repld_lost_rows PUBLIC repld_api repld_options PRIVATE repld_logging repld_platform)
+target_link_libraries(repld_lost_rows PUBLIC repld_api repld_options PRIVATE Boost::headers repld_logging repld_platform)

@@ -3,10 +3,15 @@
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
+#include <boost/container_hash/hash.hpp>
 #include <boost/pending/disjoint_sets.hpp>
+#include <unordered_map>
 
 namespace repld::lost_rows {
 namespace {
+
+template <class Key>
+using first_rows = std::unordered_map<Key, std::size_t, boost::hash<Key>>;
 
 class row_sets {
 public:
@@ -15,7 +20,7 @@ public:
     void join(std::size_t a, std::size_t b) { sets_.union_set(a, b); }
     // Joins the rows that come with the same key.
     template <class Key>
-    void join_by(std::map<Key, std::size_t>& first, Key key, std::size_t row) {
+    void join_by(first_rows<Key>& first, Key key, std::size_t row) {
         join(first.try_emplace(std::move(key), row).first->second, row);
     }
     std::size_t root_of(std::size_t row) { return sets_.find_set(row); }
@@ -27,8 +32,8 @@ private:
 // A key may pass from a row that one transaction deletes to a row that another inserts.
 void join_by_keys(const api::lost_report& report, const std::vector<planned_row>& rows,
                   row_sets& sets) {
-    std::map<std::pair<const api::lost_key*, key_values>, std::size_t> by_key;
-    std::map<std::pair<std::size_t, std::int64_t>, std::size_t> by_id;
+    first_rows<std::pair<const api::lost_key*, key_values>> by_key;
+    first_rows<std::pair<std::size_t, std::int64_t>> by_id;
     for (std::size_t i = 0; i < rows.size(); ++i) {
         for (const api::lost_key& key : report.tables[rows[i].row->table].keys)
             for (auto values : {rows[i].acquired(key.columns), rows[i].released(key.columns)})
@@ -56,7 +61,7 @@ std::map<std::size_t, api::omission_kind> join_by_transactions(const api::lost_r
                                                                const std::vector<planned_row>& rows,
                                                                row_sets& sets) {
     std::map<std::size_t, api::omission_kind> omitted;
-    std::map<std::uint32_t, std::size_t> by_xid;
+    first_rows<std::uint32_t> by_xid;
     for (std::size_t i = 0; i < rows.size(); ++i)
         sets.join_by(by_xid, report.groups ? rows[i].row->xid : 0U, i);
     if (!report.groups) {
@@ -120,7 +125,7 @@ std::vector<planned_group> form_groups(const api::lost_report& report,
     row_sets sets(rows.size());
     join_by_keys(report, rows, sets);
     const auto omitted = join_by_transactions(report, rows, sets);
-    std::map<std::size_t, std::size_t> positions;  // by root
+    first_rows<std::size_t> positions;  // by root
     for (std::size_t i = 0; i < rows.size(); ++i)
         positions.try_emplace(sets.root_of(i), positions.size());
     std::vector<planned_group> groups(positions.size());

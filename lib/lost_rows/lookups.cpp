@@ -7,8 +7,8 @@
 namespace repld::lost_rows {
 namespace {
 
-// Of one request. The control socket limits its JSON values and its bytes.
-constexpr std::size_t request_values_max = 1500;
+// Of one request. Each key may cost a read from disk, and the control socket limits the bytes.
+constexpr std::size_t request_values_max = 6000;
 constexpr std::size_t request_bytes_max = std::size_t{128} << 10U;
 constexpr std::size_t request_id_bytes_max = std::size_t{512} << 10U;  // they need no escapes
 constexpr std::size_t request_lookups_max = 64;                        // each locks a table
@@ -40,6 +40,7 @@ void split_lookup(std::size_t number, api::key_lookup whole, std::vector<lookup_
         ids.remove_prefix(std::min(ids.size(), part.wanted.ids.size() + 1));
         part.values += lookup_overhead_values + whole.columns.size() + whole.key.size();
         part.bytes += part.wanted.ids.size();
+        for (const api::db_text& column : whole.columns) part.bytes += column.bytes.size();
     } while (next != values.end() || !ids.empty());
 }
 

@@ -58,18 +58,22 @@ public:
         : report_(report), tables_(report.tables) {
         for (const api::deleted_parent& each : report.deleted_parents)
             left_deleted_.emplace(each.table, each.transaction);
-        for (const api::lost_row& row : all) {
-            const api::lost_table& table = tables_.at(row.table);
-            if (table.name.database != database) continue;
+        std::vector<const api::lost_row*> own;
+        for (const api::lost_row& row : all)
+            if (tables_.at(row.table).name.database == database) own.push_back(&row);
+        const auto order_of = [](const api::lost_row* row) {
+            return std::tie(row->committed_at, row->xid, row->operation);
+        };
+        if (!std::ranges::is_sorted(own, {}, order_of)) std::ranges::stable_sort(own, {}, order_of);
+        rows_.reserve(own.size());
+        for (const api::lost_row* const each : own) {
+            const api::lost_row& row = *each;
+            const api::lost_table& table = tables_[row.table];
+            by_table_[row.table].push_back(rows_.size());
             planned_row& planned = rows_.emplace_back(planned_row{&row});
             if (row.before) planned.before = parse_record(*row.before, table.columns.size());
             if (row.after) planned.after = parse_record(*row.after, table.columns.size());
         }
-        std::stable_sort(rows_.begin(), rows_.end(), [](const auto& a, const auto& b) {
-            return std::tie(a.row->committed_at, a.row->xid, a.row->operation) <
-                   std::tie(b.row->committed_at, b.row->xid, b.row->operation);
-        });
-        for (std::size_t i = 0; i < rows_.size(); ++i) by_table_[rows_[i].row->table].push_back(i);
     }
 
     restore_plan plan(const present_data& present) && {
@@ -169,8 +173,9 @@ private:
                        const std::map<std::string, std::size_t>& vacating) {
         planned_row& planned = rows_[i];
         const auto new_key = planned.acquired(key.columns);
-        if (!new_key || found[*new_key].empty()) return;
+        if (!new_key) return;
         const std::string& holder = found[*new_key];
+        if (holder.empty()) return;
         if (const auto other = vacating.find(holder); other != vacating.end()) {
             if (other->second == i) return;  // another spelling of an equal key, such as 1.0
             rows_[other->second].successors.push_back(i);

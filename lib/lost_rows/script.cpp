@@ -99,7 +99,9 @@ private:
             print_(fmt::format("-- CONFLICT: {}\n", planned.conflict));
         else if (runs && partial)
             print_("-- PARTIAL: other changes of this group are not applied\n");
-        print_(fmt::format("{}{}\n", off, statement_sql(table_of(planned), planned)));
+        print_(off);
+        print_(statement_sql(table_of(planned), planned));
+        print_("\n");
     }
 
     // Also past the ids of groups that are not applied, which then stay free for them.

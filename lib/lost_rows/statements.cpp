@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <utility>
 
 #include "core/quoting.hpp"
 #include "core/utf8.hpp"
@@ -20,6 +21,8 @@ std::optional<utf8_character> control_character(std::string_view text) {
 }
 
 std::string sql_identifier(const api::db_text& name) {
+    const auto is_plain = [](char c) { return c >= ' ' && c <= '~' && c != '"' && c != '\\'; };
+    if (std::ranges::all_of(name.bytes, is_plain)) return '"' + name.bytes + '"';
     std::string text;
     for (std::string_view rest = name.bytes; !rest.empty();) {
         const auto control = control_character(rest);
@@ -28,6 +31,38 @@ std::string sql_identifier(const api::db_text& name) {
         rest.remove_prefix(control ? control->bytes : 1);
     }
     return fmt::format("{}\"{}\"", text.find('\\') == std::string::npos ? "" : "U&", text);
+}
+
+// A value may be as large as the whole report, so it is copied only once.
+void append_literal(std::string& text, const std::optional<api::db_text>& value, bool sql_ascii) {
+    if (!value) return static_cast<void>(text += "NULL");
+    const std::size_t start = text.size();
+    text.reserve(start + value->bytes.size() + value->bytes.size() / 16);
+    text += '\'';
+    const auto is_plain = [](char c) { return c >= ' ' && c <= '~' && c != '\'' && c != '\\'; };
+    for (std::string_view rest = value->bytes; !rest.empty();) {
+        const std::string_view plain(rest.begin(),
+                                     std::find_if_not(rest.begin(), rest.end(), is_plain));
+        text += plain;
+        rest.remove_prefix(plain.size());
+        if (rest.empty()) break;
+        std::size_t length = first_character(rest).value_or(utf8_character()).bytes;
+        const auto control = control_character(rest);
+        if (rest[0] == '\n') {
+            text += "\\n";
+        } else if (control && control->bytes == 2 && !sql_ascii) {
+            text += fmt::format("\\u{:04x}", control->code);
+        } else if (control || length == 0) {
+            text += fmt::format("\\x{:02x}", static_cast<unsigned char>(rest[0]));
+            length = 1;
+        } else {
+            if (rest[0] == '\'' || rest[0] == '\\') text += rest[0];
+            text += rest.substr(0, length);
+        }
+        rest.remove_prefix(length);
+    }
+    text += '\'';
+    if (text.find('\\', start) != std::string::npos) text.insert(start, 1, 'E');
 }
 
 void append_item(std::string& list, std::string_view separator, const std::string& item) {
@@ -72,45 +107,26 @@ std::string old_version_sql(const api::lost_table& table, const planned_row& pla
 
 std::string insert_sql(const api::lost_table& table, const planned_row& planned) {
     std::string columns;
-    std::string values;
-    for (std::size_t i = 0; i < table.columns.size(); ++i) {
-        if (table.columns[i].generated) continue;
-        append_item(columns, ", ", sql_identifier(table.columns[i].name));
-        append_item(values, ", ", sql_literal(planned.after.at(i), table.sql_ascii));
-    }
-    if (columns.empty()) return fmt::format("INSERT INTO {} DEFAULT VALUES;", table_sql(table));
-    return fmt::format("INSERT INTO {} ({}) OVERRIDING SYSTEM VALUE VALUES ({});", table_sql(table),
-                       columns, values);
+    for (const api::lost_column& column : table.columns)
+        if (!column.generated) append_item(columns, ", ", sql_identifier(column.name));
+    std::string sql = "INSERT INTO " + table_sql(table);
+    if (columns.empty()) return sql + " DEFAULT VALUES;";
+    sql.append(" (").append(columns).append(") OVERRIDING SYSTEM VALUE VALUES ");
+    const char* separator = "(";
+    for (std::size_t i = 0; i < table.columns.size(); ++i)
+        if (!table.columns[i].generated)
+            append_literal(sql += std::exchange(separator, ", "), planned.after.at(i),
+                           table.sql_ascii);
+    sql += ");";
+    return sql;
 }
 
 }  // namespace
 
 std::string sql_literal(const std::optional<api::db_text>& value, bool sql_ascii) {
-    if (!value) return "NULL";
     std::string text;
-    const auto is_plain = [](char c) { return c >= ' ' && c <= '~' && c != '\'' && c != '\\'; };
-    for (std::string_view rest = value->bytes; !rest.empty();) {
-        const std::string_view plain(rest.begin(),
-                                     std::find_if_not(rest.begin(), rest.end(), is_plain));
-        text += plain;
-        rest.remove_prefix(plain.size());
-        if (rest.empty()) break;
-        std::size_t length = first_character(rest).value_or(utf8_character()).bytes;
-        const auto control = control_character(rest);
-        if (rest[0] == '\n') {
-            text += "\\n";
-        } else if (control && control->bytes == 2 && !sql_ascii) {
-            text += fmt::format("\\u{:04x}", control->code);
-        } else if (control || length == 0) {
-            text += fmt::format("\\x{:02x}", static_cast<unsigned char>(rest[0]));
-            length = 1;
-        } else {
-            if (rest[0] == '\'' || rest[0] == '\\') text += rest[0];
-            text += rest.substr(0, length);
-        }
-        rest.remove_prefix(length);
-    }
-    return fmt::format("{}'{}'", text.find('\\') == std::string::npos ? "" : "E", text);
+    append_literal(text, value, sql_ascii);
+    return text;
 }
 
 // psql would read a name with "=" as a connection string, and run one in backquotes.
@@ -131,17 +147,18 @@ std::string statement_sql(const api::lost_table& table, const planned_row& plann
     if (planned.row->operation == api::row_operation::remove)
         return fmt::format("DELETE FROM ONLY {} t WHERE {};", table_sql(table),
                            old_version_sql(table, planned));
-    std::string assignments;
+    std::string sql = fmt::format("UPDATE ONLY {} t SET ", table_sql(table));
+    const char* separator = "";
     for (std::size_t i = 0; i < table.columns.size(); ++i) {
         if (!planned.before.empty() && planned.before.at(i) == planned.after.at(i)) continue;
-        append_item(assignments, ", ",
-                    fmt::format("{} = {}", sql_identifier(table.columns[i].name),
-                                table.columns[i].generated
-                                    ? "DEFAULT"
-                                    : sql_literal(planned.after.at(i), table.sql_ascii)));
+        sql += std::exchange(separator, ", ") + sql_identifier(table.columns[i].name) + " = ";
+        if (table.columns[i].generated)
+            sql += "DEFAULT";
+        else
+            append_literal(sql, planned.after.at(i), table.sql_ascii);
     }
-    return fmt::format("UPDATE ONLY {} t SET {} WHERE {};", table_sql(table), assignments,
-                       old_version_sql(table, planned));
+    sql.append(" WHERE ").append(old_version_sql(table, planned)).append(";");
+    return sql;
 }
 
 }  // namespace repld::lost_rows

@@ -141,6 +141,21 @@ def test_many_tables_share_their_queries(lab, counted):
         "t3", "t140"]
 
 
+def test_conflicts_are_found_among_many_odd_keys(lab):
+    """The keys take several requests, and travel in array literals."""
+    names = ["NULL", "", " a ", "a,b", "{c}", 'd"e', "f\\", "g'h", "é\n"]
+    rows = "select name, id, %s from unnest(%s) name, generate_series(1, 600) id"
+    lab.primary().sql("create table odd (name text, id int, side text, primary key (name, id))")
+    loss = Loss(lab, PATIENCE)
+    loss.old.sql(f"insert into odd {rows}", ("old", names), deadline=60)
+    loss.fail_over()
+    loss.new.sql(f"insert into odd {rows} where id %% 100 = 0", ("new", names))
+    loss.rejoin()
+    lines = loss.script().splitlines()
+    conflicts = [lines[number + 1] for number, line in enumerate(lines) if line.startswith("-- CONFLICT")]
+    assert sorted(int(re.search(r"'(\d+)', 'old'", line)[1]) for line in conflicts) == sorted([*range(100, 601, 100)] * len(names))
+
+
 KEY_TYPES = {"region": "eu", "over_region": "eu", "region[]": "{eu}", "pair": "(1,eu)", "span": "[1,2)", "over_positive": "1"}
 ROWS = 20000
 
@@ -215,16 +230,30 @@ def test_doctor_names_a_database_that_it_could_not_check(lab, counted):
 
 def test_events_are_printed_as_they_are_read(lab):
     primary = lab.primary()
-    primary.sql("insert into repld.events (event_time, node_id, event, successful, details) select now() - n * interval '1 s', 1, 'paged', true,"
-                " lpad(n::text, 200, '0') from generate_series(1, 2500) n", database="repld")
+    primary.sql("insert into repld.events (event_time, node_id, event, successful, details, evidence)"
+                " select now() - n * interval '1 s', 1, 'paged', n % 7 > 0, lpad(n::text, 200, '0'),"
+                " case when n % 3 = 0 then jsonb_build_object('n', n, 'text', E'a\\n\"b') end from generate_series(1, 12500) n", database="repld")
     command = "cluster", "event", "--all", "--event", "paged"
     listed = primary.replctl(*command, form="json")
-    assert [int(each["details"]) for each in listed.json["events"]] == list(range(1, 2501))
+    assert [(int(each["details"]), each["successful"], each["evidence"], each["node_name"]) for each in listed.json["events"]] == [
+        (n, n % 7 > 0, None if n % 3 else {"n": n, "text": 'a\n"b'}, "n1") for n in range(1, 12501)]
     assert listed.out == json.dumps(listed.json, indent=2) + "\n"
-    assert len(primary.replctl(*command, form="csv").out.splitlines()) == 1 + 2500
+    assert len(primary.replctl(*command, form="csv").out.splitlines()) == 1 + 12500
+    for limit in (1000, 1001, 6000, 6001):
+        limited = primary.replctl("cluster", "event", "--limit", str(limit), "--event", "paged", form="json")
+        assert limited.json["events"] == listed.json["events"][:limit]
     with subprocess.Popen(primary.words([primary.binary("replctl"), "--config", primary.config, *command]), stdout=subprocess.PIPE,
                           cwd=primary.dir, text=True) as printing:
         printing.stdout.readline()   # the rest of the first page does not fit into the pipe
-        primary.sql("delete from repld.events where event = 'paged' and details::int > 2000", database="repld")
+        primary.sql("delete from repld.events where event = 'paged' and details::int > 10000", database="repld")
         lines = printing.stdout.readlines()
-    assert len(lines) == 1 + 2000 and len(set(map(len, lines[1:]))) == 1
+    assert len(lines) == 1 + 10000 and len(set(map(len, lines[1:]))) == 1
+
+
+def test_long_events_are_all_listed(lab):
+    primary = lab.primary()
+    primary.sql("insert into repld.events (event_time, node_id, event, successful, details) select now() - n * interval '1 s', 1, 'long', true,"
+                " n || repeat(case when n between 1001 and 2000 then chr(1) else 'x' end, 7000) from generate_series(1, 6100) n", database="repld")
+    listed = primary.replctl("cluster", "event", "--all", "--event", "long", form="json", limit=120).json["events"]
+    primary.sql("delete from repld.events where event = 'long'", database="repld")
+    assert [int(each["details"][:-7000]) for each in listed] == list(range(1, 6101))

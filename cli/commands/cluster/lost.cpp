@@ -10,6 +10,7 @@
 #include "lost_rows/text.hpp"
 #include "output/text.hpp"
 #include "protocol/base64.hpp"
+#include "protocol/json_text.hpp"
 
 namespace repld::cli {
 namespace {
@@ -18,6 +19,8 @@ using namespace lost_rows;
 
 // Longer than the daemon waits for another node.
 constexpr duration lost_request_limit = std::chrono::seconds(65);
+// A damaged summary may give any size.
+constexpr std::uint64_t reserved_bytes_max = std::uint64_t{1} << 30U;
 
 struct lost_options {
     bool sql = false;
@@ -47,7 +50,7 @@ public:
     result<api::lost_report> summary(const api::report_location& location) const {
         const auto text = read_file({location, false});
         if (!text) return text.error();
-        auto summary = api::decode<api::lost_report>(json::parse(*text, nullptr, false));
+        auto summary = api::decode<api::lost_report>(protocol::parse_json(*text).value_or(json()));
         if (!summary) return error{errc::corrupt, "the report is damaged"};
         if (summary->format > api::lost_report::current_format)
             return error{errc::refused, "the report was written by a later version of repld"};
@@ -57,29 +60,30 @@ public:
     result<std::vector<api::lost_row>> rows(const lost_incident& incident) const {
         std::vector<api::lost_row> all;
         if (incident.report.rows_bytes == 0) return all;
-        const auto text = read_file({incident.location, true});
-        if (!text) return text.error();
         const error damaged{errc::corrupt, fmt::format("the rows of incident {} are damaged",
                                                        incident.location.id)};
+        const auto text = read_file({incident.location, true}, incident.report.rows_bytes);
+        if (!text) return text.error();
         if (text->size() != incident.report.rows_bytes) return damaged;
         for (std::string_view rest = *text; !rest.empty();) {
             const std::string_view line = rest.substr(0, rest.find('\n'));
             rest.remove_prefix(std::min(rest.size(), line.size() + 1));
-            auto row = api::decode<api::lost_row>(json::parse(line, nullptr, false),
+            auto row = api::decode<api::lost_row>(protocol::parse_json(line).value_or(json()),
                                                   api::strictness::strict);
             if (!row || row->table >= incident.report.tables.size()) return damaged;
             all.push_back(std::move(*row));
         }
         // Small rows are saved first.
-        std::ranges::stable_sort(all, [](const auto& a, const auto& b) {
-            return std::tie(a.table, a.committed_at) < std::tie(b.table, b.committed_at);
-        });
+        const auto order_of = [](const auto& row) { return std::tie(row.table, row.committed_at); };
+        if (!std::ranges::is_sorted(all, {}, order_of)) std::ranges::stable_sort(all, {}, order_of);
         return all;
     }
 
 private:
-    result<std::string> read_file(api::lost_file_request wanted) const {
-        for (std::string text;; wanted.offset = text.size()) {
+    result<std::string> read_file(api::lost_file_request wanted, std::uint64_t expected = 0) const {
+        std::string text;
+        text.reserve(std::min(expected, reserved_bytes_max));
+        for (;; wanted.offset = text.size()) {
             const auto answer = call(wanted);
             if (!answer) return answer.error();
             const auto chunk = protocol::from_base64(answer->base64);
@@ -115,7 +119,8 @@ void drop_duplicates(std::vector<lost_incident>& incidents) {
 
 // One line. JSON allows DEL and the C1 controls in a string, but a terminal may act on them.
 std::string terminal_safe_json(const json& value) {
-    std::string text = value.dump(-1, ' ', false, json::error_handler_t::replace);
+    std::string text;
+    protocol::append_json_text(text, value);
     if (!text.contains('\xC2') && !text.contains('\x7F')) return text;
     std::string safe;
     for (std::size_t i = 0; i < text.size(); ++i) {

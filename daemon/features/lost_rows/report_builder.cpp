@@ -9,6 +9,7 @@
 #include "platform/time_text.hpp"
 #include "postgres/server/server_base.hpp"
 #include "postgres/server/server_files.hpp"
+#include "protocol/json_text.hpp"
 
 namespace repld::lost {
 namespace {
@@ -17,7 +18,7 @@ using api::omission_kind;
 using api::relation_kind;
 
 constexpr std::size_t first_batch_rows = 64;
-constexpr std::size_t batch_rows_max = 1000;
+constexpr std::size_t batch_rows_max = 4000;
 // Each is locked, and a message has room for only so many columns.
 constexpr std::size_t batch_tables_max = 64;
 constexpr std::size_t batch_columns_max = 4000;
@@ -50,12 +51,14 @@ std::shared_ptr<row_lines> encode_rows(const std::shared_ptr<std::vector<api::lo
                                        std::uint64_t room) {
     auto lines = std::make_shared<row_lines>();
     for (const api::lost_row& row : *rows) {
-        std::string line = api::encode(row).dump() + '\n';
-        if (lines->text.size() + line.size() > room) break;
-        if (lines->count++ == 0)
-            lines->text = std::move(line);
-        else
-            lines->text += line;
+        const std::size_t start = lines->text.size();
+        protocol::append_json_text(lines->text, api::encode(row));
+        lines->text += '\n';
+        if (lines->text.size() > room) {
+            lines->text.resize(start);
+            break;
+        }
+        ++lines->count;
     }
     return lines;
 }
