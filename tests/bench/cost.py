@@ -1,4 +1,5 @@
 """The cost of an idle daemon, per node, at default settings."""
+import ctypes
 import os
 import time
 
@@ -10,9 +11,11 @@ def _pss(pid):
 
 
 def _ticks(pid):
-    with open(f"/proc/{pid}/stat", encoding="utf-8", errors="replace") as file:
-        fields = file.read().rpartition(")")[2].split()
-    return int(fields[11]) + int(fields[12])
+    """With their fractions: an idle daemon uses only a dozen whole ticks in a minute."""
+    clock = ctypes.c_int()
+    if failure := ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)):
+        raise OSError(failure, os.strerror(failure))
+    return time.clock_gettime(clock.value) * os.sysconf("SC_CLK_TCK")
 
 
 def _programs(host):

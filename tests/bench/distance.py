@@ -15,6 +15,7 @@ EVENTS = ("crash", "switchover", "lost_host")
 # Name: round trip, packet loss, and seconds per fsync on the deciding voter.
 CONDITIONS = {f"{ms}ms{'_loss' if loss else ''}": (ms / 1e3, loss, 0) for ms in (1, 80, 320) for loss in (0, 0.01)}
 CONDITIONS["slow_disk"] = (0.001, 0, 0.5)
+SETUPS = ("no_archive", "cp_sync", "pgbackrest")   # of side_by_side
 PATIENCE = 300
 
 
@@ -150,7 +151,7 @@ def side_by_side(report, arguments):
     own, events = build_directory(), (*EVENTS, "cold_start")
     report.title(f"side_by_side: median ms without writes, beside {arguments.against}")
     report.columns([head for event in events for head in (event, "other build", "ratio")])
-    for setup in ("no_archive", "cp_sync", "pgbackrest"):
+    for setup in arguments.setup or SETUPS:
         taken = {(each, event): [] for each in (own, arguments.against) for event in events}
         for each in builds_in_turn(arguments):
             with Lab("side") as lab:

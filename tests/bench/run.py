@@ -133,6 +133,7 @@ def main():
     parser.add_argument("--tables", type=int, default=1000, help="of growth, and then ten times as many (1000)")
     parser.add_argument("--situation", action="append", choices=bad_night.SITUATIONS, help="only this one of bad_night")
     parser.add_argument("--condition", action="append", choices=distance.CONDITIONS, help="only this one of distance")
+    parser.add_argument("--setup", action="append", choices=distance.SETUPS, help="only this one of side_by_side")
     parser.add_argument("--against", metavar="BUILD", help="the other build of side_by_side, as an absolute path")
     parser.add_argument("--json", metavar="FILE", help="also write every value; - is standard output")
     arguments = parser.parse_args()
