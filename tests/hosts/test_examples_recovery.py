@@ -22,10 +22,23 @@ def test_a_forced_quorum(new_cluster, section, names):
     lost = [host for host in cluster.hosts if host is not cluster.n2]
     for host in lost:
         cluster.n2.run(f"replctl node set {host.name} location=east")
+    cluster.outcome_since(moment := time.monotonic())
     in_parallel(lost, lambda host: host.pull_plug())
     wait_for(lambda: "force-quorum" in cluster.n2.run("replctl cluster explain", check=False).stdout, "the advice")
-    Reader(cluster.hosts).follow(section, on="n2")
-    assert cluster.outcome_since(time.monotonic()).primaries[-1] == "n2"
+    reader = Reader(cluster.hosts)
+    reader.follow(section, on="n2")
+    outcome = cluster.outcome_since(moment)
+    assert (outcome.primaries, outcome.lost) == (["n1", "n2"], 0)
+
+    cluster.close()
+    cluster.n1.boot()
+    wait_for(lambda: "node join" in cluster.n1.run("replctl cluster explain", check=False).stdout, "the advice to join", 90)
+    reader.follow("recover.md#a-lost-host-returns")
+    # The loss stays unknown if n1 has joined before its WAL was examined.
+    reader.follow("lost-rows.md#did-a-client-lose-a-commit", on="n2")
+    assert cluster.wait_healthy() is cluster.n2
+    rows = sql(cluster.n2, "table probe order by id")
+    assert rows and sql(cluster.n1, "table probe order by id") == rows
 
 
 def test_lost_rows(new_cluster):

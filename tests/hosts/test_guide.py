@@ -136,6 +136,28 @@ def test_alert_on_the_age_of_backups(shop):
     wait_for(is_raised, "the alert for an old backup")
 
 
+def test_start_over(shop):
+    """Last on this cluster, which it replaces."""
+    n1, n2 = shop.n1, shop.n2
+    kept = shop.application.wait_for_order() | {-2}
+    n2.run("systemctl stop repld")
+    query(n2, "select pg_promote(); set synchronous_commit = local; insert into orders values (-2)")
+    query(n1, "set synchronous_commit = local; insert into orders values (-3)")
+    assert -3 in orders_on(n1)
+    n2.run(f"systemctl restart {UNIT}")
+    assert query(n2, "select pg_is_in_recovery()") == "t"
+
+    shop.follow("recover.md#start-over-from-one-node")
+    shop.follow("recover.md#a-lost-host-returns")
+    shop.type(examples("guide.md#3-add-the-witness")[0].replace("on n1", "on n2").replace(n1.ip, n2.ip))
+    shop.wait_healthy()
+    n1.run("replctl standby switchover")
+    shop.application.stopped.set()
+    shop.application = shop.start_application("guide.md#optional-pgbouncer")
+    for orders in (check_restore(shop), orders_on(n1), orders_on(n2)):
+        assert kept <= orders and -3 not in orders
+
+
 def test_move_in(new_cluster):
     n1, old = new_cluster(["n1", "n3"]).hosts
     reader = Reader([n1])
