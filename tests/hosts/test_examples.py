@@ -1,4 +1,5 @@
 """The manual's examples for routine work, on the guide's cluster with a third data node."""
+import json
 import re
 
 import pytest
@@ -90,9 +91,11 @@ def test_patching(trio):
 
 
 def test_a_bug_report_has_no_password(trio):
+    trio.n1.run("replctl cluster password --generate")
+    (newest,) = json.loads(trio.n1.run("replctl cluster event --limit 1 --format json").stdout)["events"]
     trio.follow("recover.md#report-a-bug", tolerated=WARNINGS)
     report = trio.n1.read("/srv/report-n1.txt")
-    assert "cluster_created" in report
+    assert re.search(rf"\| {newest['event']} +\|", report)
     assert trio.n1.read("/var/lib/repld/pgpass").strip().split(":")[-1] not in report
 
 
@@ -141,10 +144,15 @@ def test_connection_strings(trio):
 
 
 def test_a_new_pooler(trio):
-    trio.n3.write("/etc/pgbouncer/pgbouncer.ini", example("clients.md#set-it-up") + "auth_type = scram-sha-256\n"
+    file = "/etc/pgbouncer/pgbouncer.ini"
+    before = trio.n3.read(file)
+    trio.n3.write(file, example("clients.md#set-it-up") + "auth_type = scram-sha-256\n"
                   "auth_file = /etc/pgbouncer/userlist.txt\nserver_tls_sslmode = require\n")
     trio.n3.run("systemctl restart pgbouncer")
-    assert query(trio.n2, "select pg_is_in_recovery()", f"postgresql://app:secret@{trio.n3.ip}:6432/shop") == "f"
+    trio.n2.run("replctl standby switchover")
+    assert query(trio.n2, "select inet_server_addr()", f"postgresql://app:secret@{trio.n3.ip}:6432/shop") == trio.n2.ip
+    trio.n3.write(file, before)
+    trio.n3.run("systemctl restart pgbouncer")
 
 
 def test_hooks(trio):
@@ -230,6 +238,7 @@ def test_a_dropped_table(trio):
     restore_target(trio, "dropped")
     trio.type(example("restore.md#recover-a-dropped-table").replace("orders", "dropped"), user="postgres")
     assert query(trio.n1, "table dropped") == "1"
+    trio.n1.run("replctl cluster restore --inspect --end")
     timeline = query(trio.n1, "checkpoint; select timeline_id from pg_control_checkpoint()")
     with configured(trio.n3, examples("restore.md#restore-from-a-backup")[0]):
         trio.type(example("design/restore.md#before-a-major-upgrade").replace("--timeline 1", f"--timeline {timeline}"), on="n3")
