@@ -187,4 +187,4 @@ def test_a_start_that_keeps_failing_is_reported_with_its_last_error_only(new_lab
     standby.sql("alter system set shared_preload_libraries = 'absent_library'")
     standby.kill_postmaster()
     wait_for(lambda: standby.log_text().count("absent_library") >= 3, 60, "several attempts")
-    wait_for(lambda: [each for each in lab.glance(primary)["warnings"] if each["text"].count("absent_library") == 1], 30, "the cause, once")
+    wait_for(lambda: [each for each in lab.show(primary)["warnings"] if each["text"].count("absent_library") == 1], 30, "the cause, once")
