@@ -24,6 +24,8 @@ esac
 PATH=$(tests/tools/toolchain.sh)
 extended_packages=(barman bindfs pgbackrest postgresql-15-pgaudit krb5-admin-server krb5-kdc repmgr)
 fuzz=OFF
+# Most tests wait for servers (tests/integration/CMakeLists.txt).
+jobs_per_core=2
 case $tier in
 edit)
     [ $# != 0 ] || { usage >&2; exit 2; }
@@ -48,6 +50,7 @@ release)
     LAB_PG_BIN=$(tests/tools/postgres_versions.sh 18 | cut -d ' ' -f 2-)
     export LAB_PG_BIN REPLD_TEST_PG_BIN=$LAB_PG_BIN
     selection=(--tier 1 --tier 2 --also release --strict)
+    jobs_per_core=3
     ;;
 all)
     tests/tools/deps.sh --neighbours "${extended_packages[@]}" aardvark-dns ansible-core chromium clang-22 debhelper debootstrap \
@@ -76,6 +79,5 @@ all)
 esac
 
 echo
-# Two jobs for each core: most tests wait for servers (tests/integration/CMakeLists.txt).
 exec /usr/bin/python3 -B tests/tools/run_tiers.py --build build/release --build-start "$build_start" \
-    "${selection[@]}" -j $((2 * $(nproc))) "$@"
+    "${selection[@]}" -j $((jobs_per_core * $(nproc))) "$@"
