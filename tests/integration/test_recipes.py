@@ -79,7 +79,8 @@ def test_a_dropped_table_comes_back_and_a_live_one_is_left_alone(archived):
     shop = Shop(archived)
     original = shop.orders()
     last = [shop.order() for _ in range(50)][-1]
-    restore, copy, end = example("restore.md#recover-a-dropped-table").splitlines()
+    restore, copy = example("restore.md#recover-a-dropped-table").splitlines()
+    end = examples("restore.md#undo-a-delete")[1].splitlines()[0]
     output = shop.type(restore)
     printed = re.search(r"pg_dump .*", output.out + output.err)[0]
     printed = printed.replace("TABLE", "orders").replace("DATABASE", "shop").replace("PRIMARY", shop.host.run_dir)
@@ -162,6 +163,9 @@ def test_a_resynchronized_subscriber_has_the_rows_of_the_new_primary(new_lab, st
     missed = shop.order()
 
     empty, drop = examples("logical-slots.md#resynchronize-a-consumer")
+    before = shop.orders()
+    shell(new, f"psql -X shop <<'EOF'\n{empty}\nEOF")
+    assert shop.orders() == before, "typed on the publisher by mistake, it changes nothing"
     psql(empty)
     shell(new, drop)
     psql(subscribe)
@@ -202,7 +206,7 @@ def test_a_backup_restores_after_the_repair_of_streamed_wal(new_lab):
     new.sql("insert into kept values (3)")
 
     first, second = re.findall(r"[0-9A-F]{24}", hint)
-    shell(host, f"cd {directory}\n" + example("backup.md#streamed-wal").replace("OLD", first).replace("NEW", second))
+    shell(host, example("backup.md#streamed-wal").replace("DIRECTORY", directory).replace("OLD", first).replace("NEW", second))
     with receiver:
         stream(receiver, new, 4)
         wait_for(lambda: not hints(), 30, "the warning ends")
