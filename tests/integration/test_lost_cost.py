@@ -253,7 +253,9 @@ def test_events_are_printed_as_they_are_read(lab):
 def test_long_events_are_all_listed(lab):
     primary = lab.primary()
     primary.sql("insert into repld.events (event_time, node_id, event, successful, details) select now() - n * interval '1 s', 1, 'long', true,"
-                " n || repeat(case when n between 1001 and 2000 then chr(1) else 'x' end, 7000) from generate_series(1, 6100) n", database="repld")
-    listed = primary.replctl("cluster", "event", "--all", "--event", "long", form="json", limit=120).json["events"]
-    primary.sql("delete from repld.events where event = 'long'", database="repld")
-    assert [int(each["details"][:-7000]) for each in listed] == list(range(1, 6101))
+                " n || repeat(case when n between 1001 and 2000 then chr(1) else 'x' end, 7000) from generate_series(1, 6100) n",
+                database="repld", deadline=60)
+    listed = primary.replctl("cluster", "event", "--all", "--event", "long", form="json", limit=PATIENCE, check=False)
+    primary.sql("delete from repld.events where event = 'long'", database="repld", deadline=60)
+    assert (listed.code, listed.err) == (0, "")
+    assert [int(each["details"][:-7000]) for each in listed.json["events"]] == list(range(1, 6101))
