@@ -35,8 +35,11 @@ pause_report describe_pause(const pause_note& pause, duration since) {
 }
 
 std::string name_or_id(const cluster_state& state, node_id id) {
-    const member* m = state.find(id);
-    return m != nullptr ? m->name : fmt::to_string(id);
+    if (const member* m = state.find(id)) return m->name;
+    if (state.forced)
+        for (const member& lost : state.forced->lost)
+            if (lost.id == id) return lost.name;
+    return fmt::to_string(id);
 }
 
 std::optional<switchover_report> describe_switchover(const cluster_state& state) {

@@ -44,6 +44,8 @@ def test_last_node_leads_when_a_person_says_so(pair):
         wait_for(lambda: record.first(left.name, after=begin), 20, "writes on the node that is left")
     assert pair.wait_healthy(30, members=[left]) is left
     assert {node["name"] for node in pair.show(left)["nodes"]} == {"n2"}
+    summary = wait_for(lambda: left.replctl("cluster", "explain", form="json", check=False).json["last_failover"], 10, "the summary")
+    assert (summary["failed"], summary["promoted"]) == ("n1", "n2")
     # The lost primary comes back as it was: it leads nothing and accepts nothing.
     with pair.writers([left, primary]) as record:
         pair.start_daemon(primary, limit=30)

@@ -122,6 +122,12 @@ const node_status* live_status(const node_services& node, node_id id, const node
     return node.peers.is_linked(id) ? node.peers.status(id) : nullptr;
 }
 
+// A forced election no longer lists the lost members, but the state that it has led to does.
+std::string former_primary_name(const election_record& won, const cluster_state* now) {
+    const bool is_listed = won.before.find(won.last_primary) != nullptr;
+    return api::name_or_id(is_listed || now == nullptr ? won.before : *now, won.last_primary);
+}
+
 std::string rejoin_advice(const cluster_state& state, const std::string& failed,
                           const node_status* status) {
     const bool reachable = status != nullptr;
@@ -183,7 +189,7 @@ task<void> failover_summaries::time_outage() {
     const double outage = seconds(platform::boot_now() - begun);
     if (!is_planned) commit_outage_ = {won.timeline, outage};
     record_own();
-    const std::string from = api::name_or_id(won.before, won.last_primary);
+    const std::string from = former_primary_name(won, node_.cluster.state());
     node_.events.record({severity::notice,
                          "commits_resumed",
                          fmt::format("commits are acknowledged again after {} {:.1f} s; the "
@@ -287,7 +293,7 @@ void failover_summaries::summarize_election() {
     const bool covered = lost.is == failover_loss::none;
     api::failover_summary summary{
         .failed_id = won->last_primary,
-        .failed = api::name_or_id(won->before, won->last_primary),
+        .failed = former_primary_name(*won, node_.cluster.state()),
         .promoted = api::name_or_id(won->before, self),
         .timeline = timeline,
         .cause = won->cause,
