@@ -27,6 +27,7 @@ namespace {
 using leave_reply = api::reply<api::leave_response>;
 
 constexpr duration removal_limit = std::chrono::seconds(30);
+constexpr duration own_change_limit = std::chrono::seconds(3);
 constexpr duration removal_news_limit = std::chrono::seconds(5);
 constexpr duration slot_poll_interval = std::chrono::milliseconds(50);
 constexpr duration slot_limit = std::chrono::seconds(5);
@@ -204,8 +205,14 @@ task<result<void>> remove_last_member(const leave_context& ctx) {
     auto ended = co_await free_server(ctx);
     co_await ctx.server->observe();
     const remove_member last{ctx.cluster.id(), false};
-    if (ended) ended = co_await ctx.cluster.request(last, commit_limit);
-    co_return ended;
+    if (!ended) co_return ended;
+    // The core refuses while it commits a change of its own, as it does after `cluster create`.
+    for (const boot_time deadline = platform::boot_now() + own_change_limit;;) {
+        ended = co_await ctx.cluster.request(last, commit_limit);
+        if (ended || ended.error().code != errc::refused || platform::boot_now() >= deadline)
+            co_return ended;
+        co_await ctx.cluster.changes.next(deadline);
+    }
 }
 
 // The only member leaves: its cluster ends, and its server continues as a standalone primary.
