@@ -51,13 +51,13 @@ def following_primary(cluster):
             driver.join()
 
 
-def settle(cluster, mode):
+def settle(cluster, mode, seconds=180):
     """Returns the primary, once the standby has caught up and commits wait as the mode says."""
     def is_settled():
         primary = cluster.primary()
         standbys = primary and sql(primary, "select sync_state, pg_current_wal_lsn() - replay_lsn < 4e6 from pg_stat_replication")
         return standbys == [(MODES[mode][1], True)]
-    wait_for(is_settled, f"the standby is back in {mode} mode", 180)
+    wait_for(is_settled, f"the standby is back in {mode} mode", seconds)
     cluster.wait_until_all_vote()
     return cluster.primary()
 

@@ -64,6 +64,9 @@ def _switchover(_cluster, _primary, standby):
     standby.run("replctl standby switchover")
 
 
+EVENTS = {"crash": _crash, "lost_host": _lost_host, "cut": _cut, "switchover": _switchover}
+
+
 def _return_with_backlog(cluster, primary, standby, mode):
     sql(primary, f"select count(pg_logical_emit_message(true, '', repeat('x', 1 << 20))) from generate_series(1, {BACKLOG_MEGABYTES})")
     link = ["dev", f"v{standby.name}", "root"]
@@ -92,7 +95,7 @@ def _play(cluster, event, mode):
         time.sleep(1)
         away = cluster.outcome_since(began)
         return {event: away, "standby_back": _return_with_backlog(cluster, primary, standby, mode)}
-    {"crash": _crash, "lost_host": _lost_host, "cut": _cut, "switchover": _switchover}[event](cluster, primary, standby)
+    EVENTS[event](cluster, primary, standby)
     pair_load.settle(cluster, mode)
     return {event: cluster.outcome_since(began)}
 

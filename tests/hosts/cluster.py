@@ -112,18 +112,18 @@ class Cluster:
         host.run(f"systemctl restart {UNIT}" + ("" if service else f"; echo manual > {CONFIG}/start.conf"))
         host.run("systemctl enable --now repld-guard repld")
 
-    def join(self, host):
+    def join(self, host, seconds=300):
         token = self.hosts[0].run("replctl cluster token 2>/dev/null").stdout.split()[-1]
         command = "node join --replace" if host in self.data else "witness join"
-        host.run(f"replctl {command} {self.hosts[0].ip}:7432 --token {token}")
+        host.run(f"replctl {command} {self.hosts[0].ip}:7432 --token {token}", timeout=seconds)
 
-    def install(self, how="setup", **settings):
-        """Returns when the cluster is healthy and the clients write. The first host is the primary."""
+    def install(self, how="setup", join_seconds=300, **settings):
+        """Returns when the cluster is healthy and the clients write. The first host is the primary. A setting of None keeps its default."""
         in_parallel(self.hosts, lambda host: self.prepare(host, how))
         values = {"failover_limit": "off", **settings}
-        self.hosts[0].run("replctl cluster create " + " ".join(f"--set {key}={value}" for key, value in values.items()))
+        self.hosts[0].run("replctl cluster create " + " ".join(f"--set {key}={value}" for key, value in values.items() if value is not None))
         for host in self.hosts[1:]:
-            self.join(host)
+            self.join(host, join_seconds)
         self.wait_healthy()
         self.start_clients()
         return self
@@ -140,7 +140,8 @@ class Cluster:
         def is_protected(primary):
             done = primary.run("replctl cluster show --format json", check=False)
             agreed = done.returncode == 0 and (json.loads(done.stdout).get("synchronous") or {"wanted": 0})
-            return agreed and (not agreed["wanted"] or agreed["required"] and len(agreed["standbys"]) == len(self.data) - 1)
+            return agreed and (not agreed["wanted"] or len(self.data) == 1
+                               or agreed["required"] and len(agreed["standbys"]) == len(self.data) - 1)
 
         def healthy():
             primary = self.primary()
