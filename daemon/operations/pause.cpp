@@ -82,6 +82,26 @@ task<void> refresh_standbys(const node_services& node) {
     if (!answers.empty()) co_await all_of(std::move(answers));
 }
 
+// R34: a paused primary that no longer leads cannot end the pause in the register, so an election
+// needs its WAL. If it has lost that, this is the node on which to accept the loss; otherwise 0.
+task<node_id> needs_loss_accepted(const node_services& node) {
+    if (node.cluster.leads()) co_return 0;
+    survey found = co_await survey_members(node.cluster, node.peers);
+    if (!found.reports.at(node.cluster.id()).unsure) co_return 0;
+    for (auto& [id, report] : found.reports) report.pause_overridden = true;
+    const remedy afterwards = recommend(node.cluster.id(), found.reports);
+    co_return afterwards.what == remedy::step::accept_data_loss ? afterwards.at : 0;
+}
+
+// `where` is the node on which to run the command.
+std::string nobody_is_electable(const std::string& primary, const std::string& where) {
+    return fmt::format(
+        "no node can be elected, because {0} may have acknowledged commits that no standby has. "
+        "Bring it back with its data, or give those commits up with \"replctl standby promote "
+        "--accept-data-loss\" on {1}",
+        primary, where);
+}
+
 task<resume_reply> resume_normally(const pause_context& node, const api::resume_request& request,
                                    const request_context& call) {
     const cluster_service& cluster = node.cluster;
@@ -96,9 +116,11 @@ task<resume_reply> resume_normally(const pause_context& node, const api::resume_
         node.operations.find(operation::kind::restart) != nullptr)
         co_return node.operations.check(operation::kind::restart).error();
     other_servers others;
+    node_id accepts_loss = 0;
     if (was_paused) {
         co_await refresh_standbys(node);
         others = co_await find_other_servers(node);
+        accepts_loss = co_await needs_loss_accepted(node);
     }
     if (others.refusal) co_return *others.refusal;
     const bool dry_run = request.dry_run;
@@ -115,9 +137,13 @@ task<resume_reply> resume_normally(const pause_context& node, const api::resume_
     }
     resume_reply reply(api::resume_response{was_paused && dry_run, text, dry_run, was_paused});
     reply.notices = std::move(others.warnings);
-    if (was_paused && node.server != nullptr &&
-        node.server->last().core.state == server_state::stopped &&
-        (!node.server->last().core.keeps_unlogged || node.server->last().core.outdated))
+    if (accepts_loss != 0)
+        reply->text = fmt::format("{} the cluster, but {}", dry_run ? "would resume" : "resumed",
+                                  nobody_is_electable(cluster.quoted_name(cluster.id()),
+                                                      cluster.quoted_name(accepts_loss)));
+    else if (was_paused && node.server != nullptr &&
+             node.server->last().core.state == server_state::stopped &&
+             (!node.server->last().core.keeps_unlogged || node.server->last().core.outdated))
         reply.notices.push_back(
             fmt::format("PostgreSQL is stopped on the primary {}, so another node {} promoted; to "
                         "avoid that, run \"replctl node service --action start\" before resuming",
@@ -189,11 +215,8 @@ task<resume_reply> resume_by_force(const pause_context& node, const api::resume_
     else if (dry_run)
         response.text = fmt::format("would resume the cluster without {}", primary);
     else if (needs_its_wal)
-        response.text = fmt::format(
-            "resumed the cluster without {0}, but no node can be elected, because {0} may have "
-            "acknowledged commits that no standby has. Bring it back, or give those commits up "
-            "with \"replctl standby promote --accept-data-loss\" on this node",
-            primary);
+        response.text = fmt::format("resumed the cluster without {}, but {}", primary,
+                                    nobody_is_electable(primary, "this node"));
     else
         response.text = fmt::format(
             "resumed the cluster without {}; a new primary is being elected, see \"replctl cluster "

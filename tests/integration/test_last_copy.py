@@ -90,6 +90,28 @@ def test_without_the_primarys_daemon_the_standby_tells_the_copies_apart(new_lab)
     assert "outdated" in primary.run("cat", "pgdata/repld.member").out and standby.value("select max(n) from kept") == 2
 
 
+def test_a_fenced_copy_stays_down_and_resume_names_the_way_out(new_lab):
+    lab = new_lab()
+    primary, standby = pause_with_older_copy(lab)
+    commit(primary, standby)
+    primary.stop_daemon()
+    primary.stop_server()
+    wait_for(lambda: is_detached(standby), 30, "the standby is detached")
+    start_older_copy(primary)
+    lab.start_daemon(primary)
+    wait_for(lambda: not primary.postmaster(), 30, "the copy is fenced")
+    resumed = primary.replctl("cluster", "resume")
+    assert f'"replctl standby promote --accept-data-loss" on "{standby.name}"' in " ".join((resumed.out + resumed.err).split())
+    standby.replctl("standby", "promote", "--accept-data-loss", "--yes")
+    wait_for(lambda: lab.primaries() == [standby], 60, "the standby is promoted")
+    assert standby.value("select max(n) from kept") == 2
+    assert not primary.postmaster()
+    primary.stop_daemon()
+    lab.start_daemon(primary)
+    primary.replctl("standby", "clone", "--yes")
+    assert lab.wait_healthy(60) is standby
+
+
 def test_an_older_copy_is_not_started_for_its_unlogged_rows(new_lab):
     """R58 restarts a primary that was shut down cleanly, and so was the copy."""
     lab = new_lab()

@@ -232,6 +232,9 @@ void keeper::time_passes() {
             if (durable_.is_out_of_service()) return postgres_.explain("drained");
             // R34: a person may have stopped it for the pause, and will start it again.
             if (others_.pause_forbids(*durable_.accepted)) return;
+            // R26.9: an operator is about to put the right data directory back.
+            if (server_.outdated && postgres_.foreign())
+                return postgres_.explain(*postgres_.foreign());
             if (postgres_.awaits_lease(others_.newest().value)) return stay_down();
             if ((postgres_.stays_down() || server_.lacks) && others_.leader_to_follow() == 0)
                 return;
@@ -294,8 +297,8 @@ void keeper::finish_leaving() {
         config_.role != node_role::data || !durable_.in_cluster() || !durable_.accepted ||
         durable_.has_left() || server_.state == server_state::standby ||
         (down && (leaving_.host_ends() || start_failures_ > 0 || server_.lacks ||
-                  server_.start_deferred || identity_.is_copy() || durable_.self() == nullptr ||
-                  postgres_.awaits_lease(others_.newest().value))) ||
+                  postgres_.foreign() || server_.start_deferred || identity_.is_copy() ||
+                  durable_.self() == nullptr || postgres_.awaits_lease(others_.newest().value))) ||
         ((down || unseen) &&
          (others_.pause_forbids(*durable_.accepted) || durable_.is_out_of_service()));
     if (quiet && voter_.may_stop()) leaving_.leave();
