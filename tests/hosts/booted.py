@@ -109,7 +109,11 @@ class Host:
             "peer", "eth0", "address", self._mac, "netns", str(self.pid))
         self._process.stdin.write(b"\n")
         self._process.stdin.close()
-        wait_for(self._has_booted, f"{self.name} has booted", 120)
+        try:
+            wait_for(self._has_booted, f"{self.name} has booted", 120)
+        except TimeoutError as error:
+            error.add_note(self.run("systemctl list-jobs; ps axf", check=False).stdout)
+            raise
         return self
 
     def _child(self):
@@ -120,7 +124,7 @@ class Host:
             with open(f"{self._dir}/console", encoding="utf-8", errors="replace") as console:
                 raise RuntimeError(f"{self.name} did not boot: {console.read()[-2000:]}")
         return (os.path.exists(self.path("/run/systemd/private"))
-                and self.run("systemctl is-system-running --wait", check=False).stdout.strip() in ("running", "degraded"))
+                and self.run("systemctl is-system-running", check=False).stdout.strip() in ("running", "degraded"))
 
     def path(self, name):
         """A file of the running host, as this process reaches it."""
