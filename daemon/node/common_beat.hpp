@@ -1,5 +1,4 @@
-// Lets periodic work wait for the same moments. To wake a sleeping process costs more than most of
-// the work for which it wakes. Event loop only.
+// Lets a loop outside the scheduler wait for the same moments as the jobs. Event loop only.
 #pragma once
 
 #include <list>
@@ -7,15 +6,14 @@
 
 #include "async/asio.hpp"
 #include "core/time.hpp"
+#include "node/beat_phase.hpp"
 
 namespace repld {
 
 class common_beat {
 public:
-    // Waits on `timer` for about `interval`, until a strike if there is one. Cancelling the timer
+    // Waits on `timer` for `interval`, or until a strike shortly before that. Cancelling the timer
     // ends the wait.
-    task<void> next(asio::steady_timer& timer, duration interval);
-    // The same, but never longer than `interval`.
     task<void> within(asio::steady_timer& timer, duration interval);
     // The loop is awake now, as it is at each heartbeat.
     void strike();
@@ -25,11 +23,11 @@ private:
         asio::steady_timer* timer;
         boot_time from;  // a strike before that is too early
     };
-    task<void> rest(asio::steady_timer& timer, duration interval, duration longest);
 
     // Shared, because coroutines that still wait are destroyed with the loop, after this object.
     std::shared_ptr<std::list<sleeper>> sleepers_ = std::make_shared<std::list<sleeper>>();
     boot_time first_ = boot_time::max();  // no strike before that wakes anybody
+    beat_phase phase_;
 };
 
 }  // namespace repld

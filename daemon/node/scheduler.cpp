@@ -11,8 +11,6 @@ namespace repld {
 
 namespace {
 
-constexpr duration job_early_at_most = std::chrono::milliseconds(250);
-
 task<void> call_now(std::function<void()> work) {
     work();
     co_return;
@@ -75,7 +73,9 @@ void scheduler::changed() {
 }
 
 void scheduler::beat() {
-    if (now() >= earliest_) pass(true);
+    const boot_time at = now();
+    phase_.note_beat(at);
+    if (at >= earliest_) pass(true);
 }
 
 void scheduler::plan(entry& of, boot_time earliest, boot_time latest) {
@@ -86,10 +86,8 @@ void scheduler::plan(entry& of, boot_time earliest, boot_time latest) {
 void scheduler::plan_interval(entry& of) {
     const duration interval = of.declared.interval();
     if (interval == job::never) return;
-    const boot_time due = now() + interval;
-    // An interval as long as that of the heartbeats would otherwise end just before each of them.
-    const duration late = of.declared.never_late ? duration::zero() : interval / 8;
-    plan(of, due - std::min(interval / 4, job_early_at_most), due + late);
+    const auto [earliest, latest] = phase_.plan(now(), interval, of.declared.never_late);
+    plan(of, earliest, latest);
 }
 
 // The caller may be in the middle of a change.

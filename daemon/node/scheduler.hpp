@@ -10,6 +10,7 @@
 
 #include "async/asio.hpp"
 #include "core/time.hpp"
+#include "node/beat_phase.hpp"
 #include "node/situation.hpp"
 
 namespace repld {
@@ -85,7 +86,7 @@ public:
 
     // Something about the node has changed: the core's view, a peer's status or the server.
     void changed();
-    // The process is awake anyway, as at each heartbeat. Waking it costs more than most jobs do.
+    // The process is awake anyway, as at each heartbeat.
     void beat();
     // Starts the jobs that are due, or nearly so. The scheduler's timer calls this; so may a test
     // that has advanced the clock.
@@ -117,6 +118,7 @@ private:
     std::function<situation()> current_;
     asio::steady_timer timer_;
     std::list<entry> entries_;
+    beat_phase phase_;
     boot_time armed_for_ = boot_time::max();
     boot_time earliest_ = boot_time::max();  // no beat before that starts a job
     bool started_ = false;

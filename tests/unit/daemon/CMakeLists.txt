@@ -2,6 +2,7 @@ repld_unit(daemon
   advice_test.cpp severity_test.cpp
   archive_attempts_test.cpp archive_ledger_test.cpp archive_marks_test.cpp archive_round_test.cpp archived_copy_test.cpp
   asked_switchovers_test.cpp
+  beat_phase_test.cpp
   boot_timer_test.cpp
   certificates_test.cpp
   commit_waits_test.cpp

@@ -22,7 +22,7 @@ public:
 
 private:
     task<void> run(common_beat& beat, duration interval) {
-        co_await beat.next(timer_, interval);
+        co_await beat.within(timer_, interval);
         woken_ = true;
     }
     asio::steady_timer timer_;
