@@ -341,6 +341,8 @@ def test_pgbackrest_repairs_a_tablespace_and_keeps_the_other_files(new_lab):
     clone(standby, "--in-place", "--command", command)
     assert standby.value("select count(*) from damaged") == 10000 and os.stat(whole).st_ino == inode
     pair(lab)
+    incomplete = standby.replctl("standby", "clone", "--yes", "--in-place", "--command", f"{command} && rm -r {ours}/PG_*", check=False, limit=180)
+    assert incomplete.code == 6 and ours in incomplete.err and not standby.postmaster()
     clone(standby, "--discard")
     assert standby.value("select count(*) from whole") == 10000
     assert [name[:3] for name in os.listdir(ours)] == ["PG_"]

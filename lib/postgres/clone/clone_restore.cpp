@@ -4,10 +4,13 @@
 
 #include <memory>
 
+#include "async/disk_worker.hpp"
 #include "async/spawn.hpp"
 #include "core/quoting.hpp"
 #include "logging/redact.hpp"
 #include "postgres/clone/clone_config.hpp"
+#include "postgres/datadir/layout.hpp"
+#include "postgres/datadir/tablespace.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/server/server_base.hpp"
 #include "process/runner.hpp"
@@ -32,6 +35,24 @@ result<void> check_major_version(const std::filesystem::path& folder, int major)
                  "the backup restored by the clone command is of an older major version",
                  fmt::format("It is of PostgreSQL {}, but the cluster runs {}.", restored, major),
                  "Take a new backup after a major upgrade, or clone from a member with --from."};
+}
+
+// A standby starts without a tablespace's files, and would be promoted without them.
+result<void> check_tablespaces(const std::filesystem::path& folder) {
+    const auto major = data_directory_version(folder);
+    if (!major) return major.error();
+    const auto links = list_directory(folder / "pg_tblspc");
+    if (!links) return links.error();
+    for (const std::filesystem::path& link : *links)
+        if (own_directories_in(link, *major).empty())
+            return error{
+                errc::refused,
+                fmt::format("the clone command has not restored tablespace {}",
+                            link.filename().string()),
+                fmt::format(R"("{}" has no directory PG_{}_*.)", real_directory(link).string(),
+                            *major),
+                "Make the command restore every tablespace, or clone from a member with --from."};
+    return {};
 }
 
 // Updates `bytes` for as long as somebody else holds it.
@@ -113,7 +134,7 @@ task<result<void>> restore_by_command(restore_request request) {
     const wal_position last{control->timeline, control->checkpoint};
     if (const std::string why = request.history ? request.history(last) : ""; !why.empty())
         co_return not_ours(why);
-    co_return result<void>{};
+    co_return co_await request.disk(async::job(check_tablespaces, request.folder), judge_limit);
 }
 
 }  // namespace repld::postgres

@@ -18,6 +18,7 @@
 #include "platform/os_error.hpp"
 #include "platform/unique_fd.hpp"
 #include "postgres/clone/clone_config.hpp"
+#include "postgres/datadir/tablespace.hpp"
 #include "postgres/format/controldata.hpp"
 #include "postgres/rewind/rewind_marker.hpp"
 #include "postgres/rewind/rewind_wal.hpp"
@@ -43,15 +44,6 @@ fs::path saved_links(const repair_paths& paths) {
 
 std::vector<fs::path> entries_in(const fs::path& directory) {
     return list_directory(directory).value_or(std::vector<fs::path>());
-}
-
-// A tablespace's location may also hold the files of another major version.
-std::vector<fs::path> own_directories_in(const fs::path& location, int major) {
-    std::vector<fs::path> found = entries_in(location);
-    std::erase_if(found, [major](const fs::path& entry) {
-        return !entry.filename().string().starts_with(fmt::format("PG_{}_", major));
-    });
-    return found;
 }
 
 std::vector<fs::path> table_directories(const fs::path& data, int major) {
