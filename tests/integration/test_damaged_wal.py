@@ -188,6 +188,25 @@ def test_a_standby_receives_a_damaged_record_again(new_lab):
     assert lab.wait_healthy(60) is primary
 
 
+def test_a_standby_receives_its_last_page_again(new_lab):
+    lab = build(new_lab, 2)
+    primary, standby, _ = lab.hosts.values()
+    primary.switch_wal()
+    lab.wait_replicated(primary)
+    standby.sql("select pg_wal_replay_pause()")
+    primary.sql("insert into orders values (0)")   # replay pauses only after the next record
+    primary.sql("insert into orders values (1, pg_logical_emit_message(true, 'lab', repeat('x', 200)))")
+    wait_received(primary, [standby])
+    name, offset = primary.sql("select (pg_walfile_name_offset(at - 100)).* from orders where n = 1")[0]
+    with open(os.path.join(standby.data, "pg_wal", name), "r+b") as file:
+        file.seek(offset)
+        file.write(b"\xff")
+    server = standby.postmaster()
+    standby.sql("select pg_wal_replay_resume()")
+    wait_for(lambda: orders(standby) == 2, 60, "the standby has replayed both orders")
+    assert lab.wait_healthy(60) is primary and standby.postmaster() != server
+
+
 def test_a_standby_whose_start_waits_for_missing_wal_does_not_prevent_a_failover(new_lab):
     """In synchronous mode it does, because the missing WAL may have been the only copy of a commit."""
     lab = build(new_lab, 3, {**SETTINGS, "synchronous": "0"})

@@ -78,6 +78,13 @@ std::string last_damage_error(const server_settings& settings, const log_positio
                             since);
 }
 
+// A stream that breaks off within a record ends at a page boundary. What lies beyond that fails as
+// a page, and not as a record.
+bool has_unreplayed_record(const observation& seen) {
+    return seen.receive > seen.replay && (seen.receive.value % wal_page_size != 0 ||
+                                          seen.receive.value > seen.replay.value + wal_page_size);
+}
+
 }  // namespace
 
 // A rewound server is consistent only with the WAL that its source wrote meanwhile.
@@ -164,7 +171,7 @@ task<std::string> halted_recovery::find_no_stream_cause(const observation& seen,
     const auto rows = co_await link_.statement_until(std::string(replay_conflicts_sql()), deadline);
     if (rows && !rows->empty())
         co_return fmt::format("replay is blocked by a query in {}", describe_conflict(*rows, 0));
-    if (seen.receive.value > seen.replay.value + wal_page_size) {
+    if (has_unreplayed_record(seen)) {
         const auto invalid = co_await server_.log_reading.run(
             async::job(last_header_error, server_.settings, no_stream_.log), until(deadline) / 2);
         if (invalid && (invalid->find(" at " + to_string(seen.replay)) != std::string::npos)) {
