@@ -78,6 +78,15 @@ bool reached_former_leader(const json& reply) {
     return reply.contains(message) && reply.at(message) == primary_changed;
 }
 
+// For a command that was passed on to `node`, and got no reply.
+error without_outcome(const error& why, const std::string& node) {
+    if (why.code != errc::unreachable && why.code != errc::timed_out) return why;
+    return {why.code,
+            fmt::format("{} did not report the outcome of the command: {}", node, why.message),
+            "The command may have taken effect, or may still be running.",
+            "See \"replctl cluster show\"."};
+}
+
 class peer_adapter final : public peer_service {
 public:
     explicit peer_adapter(local_node& node) : node_(node) {}
@@ -119,9 +128,12 @@ public:
                 error{errc::unreachable, primary_changed, "", "Try again."});
         args["forwarded"] = true;
         json request = {{"command", std::move(command)}, {"args", std::move(args)}};
+        const bool is_sent = is_linked(to);
         auto reply = co_await call(to, std::move(request), limit, std::move(progress));
-        if (!reply) co_return api::encode_failure(reply.error());
-        co_return std::move(*reply);
+        if (reply) co_return std::move(*reply);
+        co_return api::encode_failure(
+            is_sent ? without_outcome(reply.error(), node_.services.cluster.quoted_name(to))
+                    : reply.error());
     }
     bool send(node_id to, json message) override { return node_.mesh.send(to, std::move(message)); }
     void broadcast(json message) override {

@@ -1,4 +1,6 @@
 """Commands for the primary while the role moves or a daemon has just started."""
+import os
+import signal
 from concurrent.futures import ThreadPoolExecutor
 
 from lab.lab import wait_for
@@ -16,6 +18,20 @@ def test_a_command_for_the_primary_waits_for_the_promotion(duo):
     assert command.result().code == 0, command.result()
     assert new.replctl("cluster", "settings", "failover", form="json").json["settings"][0]["value"] == "automatic"
     duo.start_daemon(old)
+
+
+def test_a_primary_that_is_lost_during_a_command_is_named(duo):
+    old, new = roles(duo)
+    with ThreadPoolExecutor(1) as pool:
+        checkpointer = old.value("select pid from pg_stat_activity where backend_type = 'checkpointer'")
+        os.kill(checkpointer, signal.SIGSTOP)
+        command = pool.submit(new.replctl, "standby", "switchover", check=False, form="json", limit=120)
+        wait_for(lambda: old.value("select count(*) from pg_stat_activity where query ilike 'checkpoint%%' and state = 'active'"), 30, "it has begun")
+        old.power_off()
+    failure = command.result().json["error"]
+    assert f'"{old.name}"' in failure["message"] and "replctl cluster show" in failure["hint"]
+    duo.start_daemon(old)
+    assert duo.wait_healthy(90) is new
 
 
 def test_the_primary_commands_a_daemon_that_has_only_just_started(duo):
