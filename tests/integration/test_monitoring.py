@@ -268,6 +268,16 @@ def test_the_setting_of_a_role_does_not_hide_the_servers_weak_commits(new_lab):
     wait_for(lambda: forecast() == "possible", 60, "the forecast knows the server's setting")
 
 
+def test_a_pglogical_subscriber_is_not_promised_a_failover_without_loss(new_lab):
+    lab = new_lab().build(data=2)
+
+    def forecast():
+        return lab["n2"].replctl("cluster", "whatif", "--lose", "n1", form="json", check=False).json["rows"][0]["data_loss"]
+    wait_for(lambda: forecast() == "none", 40, "no loss is predicted")
+    lab["n1"].sql("select pg_replication_origin_create('pgl_shop_provider_orders')")   # as pglogical.create_subscription() names it
+    wait_for(lambda: forecast() == "possible", 60, "the forecast knows the subscription")
+
+
 @pytest.mark.parametrize("setting", [None, "alter role postgres set synchronous_commit = local",
                                      "alter database postgres set synchronous_commit = off",
                                      "alter system set synchronous_commit = remote_write"])

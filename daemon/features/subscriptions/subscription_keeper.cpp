@@ -42,7 +42,8 @@ FROM pg_database d LEFT JOIN pg_subscription s ON s.subdbid = d.oid
 WHERE s.oid IS NOT NULL OR r.value IS NOT NULL ORDER BY d.datname, s.subname)";
 
 // repld's session overrides the parameter. reset_val is what it began with, which a setting of its
-// role or database can hide, so the files count too.
+// role or database can hide, so the files count too. pglogical applies with "off" or "local",
+// whatever the settings say.
 constexpr const char* weak_commits_sql = R"(
 SELECT coalesce(string_agg(whom, ', ' ORDER BY whom), '') AS weak FROM (
   SELECT 'the server' AS whom FROM pg_settings
@@ -58,6 +59,9 @@ SELECT coalesce(string_agg(whom, ', ' ORDER BY whom), '') AS weak FROM (
   UNION ALL
   SELECT 'subscription ' || subname FROM pg_subscription
     WHERE subenabled AND subsynccommit !~* '^(on|true|yes|1|remote_apply)$'
+  UNION ALL
+  SELECT 'the pglogical subscription with origin ' || roname FROM pg_replication_origin
+    WHERE roname ~ '^pgl_'
   LIMIT 10) found)";
 
 using subscriber_list = std::vector<subscriber_database>;
