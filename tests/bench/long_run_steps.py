@@ -5,7 +5,7 @@ import time
 from bench import pair_load, pair_outages
 from bench.long_run_watch import Watch
 from booted import wait_for
-from cluster import CONFIG, UNIT, connect, sql
+from cluster import UNIT, connect, sql
 from lab.manual import example
 
 MEGABYTES_PER_SCALE = 15
@@ -44,25 +44,11 @@ STEPS = (
 )
 
 
-def _add_pooler(cluster, host):
-    host.run("apt-get install pgbouncer")
-    host.write("/etc/pgbouncer/pgbouncer.ini", example("clients.md#set-it-up") +
-               "listen_port = 6432\nauth_type = trust\nauth_file = /etc/pgbouncer/userlist.txt\nunix_socket_dir = /var/run/postgresql\n")
-    host.write("/etc/repld/repld.yaml", host.read("/etc/repld/repld.yaml") +
-               "poolers:\n  - console: host=/var/run/postgresql port=6432 user=pgbouncer dbname=pgbouncer\n"
-               '    route_command: echo "postgres = host=%h port=%p" > /etc/pgbouncer/primary.ini\n')
-    host.run(f"""sed -i '1i host postgres postgres samenet trust' {CONFIG}/pg_hba.conf; systemctl reload {UNIT}
-        cd /etc/pgbouncer; echo '"postgres" ""' > userlist.txt; echo 'postgres = host={cluster.n1.ip}' > primary.ini
-        chown postgres primary.ini; systemctl restart pgbouncer repld""")
-    cluster.wait_healthy()
-
-
 def _prepare(cluster, gigabytes):
     scale = max(1, round(gigabytes * 1024 / MEGABYTES_PER_SCALE))
     cluster.n1.run(f"pgbench --initialize --quiet --scale={scale}", "postgres", timeout=2 * PATIENCE)
     cluster.install(join_seconds=PATIENCE, failover_limit=None)
-    for host in cluster.data:
-        _add_pooler(cluster, host)
+    cluster.add_poolers(example("clients.md#set-it-up"))
     pair_load.settle(cluster, "default")
 
 

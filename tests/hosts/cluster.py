@@ -128,6 +128,20 @@ class Cluster:
         self.start_clients()
         return self
 
+    def add_poolers(self, ini, options=""):
+        """A PgBouncer on port 6432 of each data host. `ini` ends in its [pgbouncer] section; `options` are lines of repld.yaml."""
+        for host in self.data:
+            host.run("apt-get install pgbouncer")
+            host.write("/etc/pgbouncer/pgbouncer.ini", ini + "listen_port = 6432\nauth_type = trust\n"
+                       "auth_file = /etc/pgbouncer/userlist.txt\nunix_socket_dir = /var/run/postgresql\n")
+            host.write("/etc/repld/repld.yaml", host.read("/etc/repld/repld.yaml") +
+                       "poolers:\n  - console: host=/var/run/postgresql port=6432 user=pgbouncer dbname=pgbouncer\n" + options +
+                       '    route_command: echo "postgres = host=%h port=%p" > /etc/pgbouncer/primary.ini\n')
+            host.run(f"""sed -i '1i host postgres postgres samenet trust' {CONFIG}/pg_hba.conf; systemctl reload {UNIT}
+                cd /etc/pgbouncer; echo '"postgres" ""' > userlist.txt; echo 'postgres = host={self.data[0].ip}' > primary.ini
+                chown postgres primary.ini; systemctl restart pgbouncer repld""")
+            self.wait_healthy()
+
     def primary(self):
         return next((host for host in self.data if host.running and sql(host, "select pg_is_in_recovery()") == [(False,)]), None)
 

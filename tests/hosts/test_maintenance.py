@@ -10,7 +10,7 @@ import psycopg2
 import pytest
 
 from booted import PATIENCE, SIGNAL_POWER_OFF, wait_for
-from cluster import CONFIG, DATA, PG, UNIT, in_parallel, postmaster, sql
+from cluster import DATA, PG, UNIT, in_parallel, postmaster, sql
 from conftest import with_all
 from images import run
 
@@ -262,18 +262,8 @@ def test_release_is_sent_despite_a_slow_disk(cluster):
 @with_all
 def test_poolers_are_paused_during_a_reboot(new_cluster):
     cluster = new_cluster().install(INSTALL)
-    for host in cluster.data:
-        host.run("apt-get install pgbouncer")
-        host.write("/etc/pgbouncer/pgbouncer.ini",
-                   "[databases]\n%include /etc/pgbouncer/primary.ini\n[pgbouncer]\nlisten_addr = *\nlisten_port = 6432\nauth_type = trust\n"
-                   "auth_file = /etc/pgbouncer/userlist.txt\npool_mode = transaction\nunix_socket_dir = /var/run/postgresql\n")
-        host.write("/etc/repld/repld.yaml", host.read("/etc/repld/repld.yaml") +
-                   "poolers:\n  - console: host=/var/run/postgresql port=6432 user=pgbouncer dbname=pgbouncer\n    when_busy: abort\n"
-                   '    route_command: echo "postgres = host=%h port=%p" > /etc/pgbouncer/primary.ini\n')
-        host.run(f"""sed -i '1i host postgres postgres samenet trust' {CONFIG}/pg_hba.conf; systemctl reload {UNIT}
-            cd /etc/pgbouncer; echo '"postgres" ""' > userlist.txt; echo 'postgres = host={cluster.n1.ip}' > primary.ini
-            chown postgres primary.ini; systemctl restart pgbouncer repld""")
-        cluster.wait_healthy()
+    cluster.add_poolers("[databases]\n%include /etc/pgbouncer/primary.ini\n[pgbouncer]\nlisten_addr = *\npool_mode = transaction\n",
+                        "    when_busy: abort\n")
     with contextlib.closing(psycopg2.connect(host=cluster.n2.ip, port=6432, user="postgres")) as client:
         client.autocommit = True
         cursor, numbers = client.cursor(), itertools.count(-1, -1)
