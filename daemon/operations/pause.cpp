@@ -82,17 +82,6 @@ task<void> refresh_standbys(const node_services& node) {
     if (!answers.empty()) co_await all_of(std::move(answers));
 }
 
-// R34: a paused primary that no longer leads cannot end the pause in the register, so an election
-// needs its WAL. If it has lost that, this is the node on which to accept the loss; otherwise 0.
-task<node_id> needs_loss_accepted(const node_services& node) {
-    if (node.cluster.leads()) co_return 0;
-    survey found = co_await survey_members(node.cluster, node.peers);
-    if (!found.reports.at(node.cluster.id()).unsure) co_return 0;
-    for (auto& [id, report] : found.reports) report.pause_overridden = true;
-    const remedy afterwards = recommend(node.cluster.id(), found.reports);
-    co_return afterwards.what == remedy::step::accept_data_loss ? afterwards.at : 0;
-}
-
 // `where` is the node on which to run the command.
 std::string nobody_is_electable(const std::string& primary, const std::string& where) {
     return fmt::format(
@@ -100,6 +89,22 @@ std::string nobody_is_electable(const std::string& primary, const std::string& w
         "Bring it back with its data, or give those commits up with \"replctl standby promote "
         "--accept-data-loss\" on {1}",
         primary, where);
+}
+
+// R34: a paused primary that no longer leads cannot end the pause in the register, so an election
+// needs its WAL. Empty unless it has lost that, and no election will follow.
+task<std::string> why_no_election(const node_services& node) {
+    const cluster_service& cluster = node.cluster;
+    if (cluster.leads()) co_return std::string();
+    survey found = co_await survey_members(node.cluster, node.peers);
+    if (!found.reports.at(cluster.id()).unsure) co_return std::string();
+    for (auto& [id, report] : found.reports) report.pause_overridden = true;
+    const remedy afterwards = recommend(cluster.id(), found.reports);
+    if (afterwards.what <= remedy::step::wait) co_return std::string();
+    if (afterwards.what != remedy::step::accept_data_loss)
+        co_return std::string(R"(no node can be elected yet; see "replctl cluster explain")");
+    co_return nobody_is_electable(cluster.quoted_name(cluster.id()),
+                                  cluster.quoted_name(afterwards.at));
 }
 
 task<resume_reply> resume_normally(const pause_context& node, const api::resume_request& request,
@@ -116,11 +121,11 @@ task<resume_reply> resume_normally(const pause_context& node, const api::resume_
         node.operations.find(operation::kind::restart) != nullptr)
         co_return node.operations.check(operation::kind::restart).error();
     other_servers others;
-    node_id accepts_loss = 0;
+    std::string obstacle;
     if (was_paused) {
         co_await refresh_standbys(node);
         others = co_await find_other_servers(node);
-        accepts_loss = co_await needs_loss_accepted(node);
+        obstacle = co_await why_no_election(node);
     }
     if (others.refusal) co_return *others.refusal;
     const bool dry_run = request.dry_run;
@@ -137,17 +142,17 @@ task<resume_reply> resume_normally(const pause_context& node, const api::resume_
     }
     resume_reply reply(api::resume_response{was_paused && dry_run, text, dry_run, was_paused});
     reply.notices = std::move(others.warnings);
-    if (accepts_loss != 0)
-        reply->text = fmt::format("{} the cluster, but {}", dry_run ? "would resume" : "resumed",
-                                  nobody_is_electable(cluster.quoted_name(cluster.id()),
-                                                      cluster.quoted_name(accepts_loss)));
-    else if (was_paused && node.server != nullptr &&
-             node.server->last().core.state == server_state::stopped &&
-             (!node.server->last().core.keeps_unlogged || node.server->last().core.outdated))
-        reply.notices.push_back(
-            fmt::format("PostgreSQL is stopped on the primary {}, so another node {} promoted; to "
-                        "avoid that, run \"replctl node service --action start\" before resuming",
-                        cluster.quoted_name(cluster.id()), dry_run ? "would be" : "will be"));
+    if (!obstacle.empty())
+        reply->text =
+            fmt::format("{} the cluster, but {}", dry_run ? "would resume" : "resumed", obstacle);
+    else if (const auto* seen = node.server != nullptr ? &node.server->last().core : nullptr;
+             was_paused && seen != nullptr && seen->state == server_state::stopped &&
+             (!seen->keeps_unlogged || seen->outdated))
+        reply.notices.push_back(fmt::format(
+            "PostgreSQL is stopped on the primary {}, so another node {} promoted; to avoid that, "
+            "{}run \"replctl node service --action start\" before resuming",
+            cluster.quoted_name(cluster.id()), dry_run ? "would be" : "will be",
+            seen->outdated ? "put the right data directory back and " : ""));
     co_return reply;
 }
 

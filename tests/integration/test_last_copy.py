@@ -41,18 +41,20 @@ def refuses_to_resume(lab, primary, standby):
     assert is_detached(standby)
 
 
-@pytest.mark.parametrize("synchronous", [0, 1])
-def test_the_failover_after_a_refused_copy_has_every_row(new_lab, synchronous):
+@pytest.mark.parametrize("synchronous, on_crash", [(0, "promote"), (1, "promote"), (0, "restart")])
+def test_the_failover_after_a_refused_copy_has_every_row(new_lab, synchronous, on_crash):
     lab = new_lab()
-    primary, standby = pause_with_older_copy(lab, synchronous=synchronous)
+    primary, standby = pause_with_older_copy(lab, synchronous=synchronous, on_crash=on_crash)
     commit(primary, standby)
     primary.stop_server()
     start_older_copy(primary)
     refuses_to_resume(lab, primary, standby)
     primary.replctl("node", "service", "--action", "stop")
+    starts = primary.server_log_text().count("starting PostgreSQL")
     primary.replctl("cluster", "resume")
     wait_for(lambda: lab.primaries() == [standby], 60, "the standby is promoted")
     assert standby.value("select max(n) from kept") == 2
+    assert primary.server_log_text().count("starting PostgreSQL") == starts
 
 
 def test_a_standby_that_was_stopped_first_is_not_overwritten(new_lab):
@@ -90,7 +92,8 @@ def test_without_the_primarys_daemon_the_standby_tells_the_copies_apart(new_lab)
     assert "outdated" in primary.run("cat", "pgdata/repld.member").out and standby.value("select max(n) from kept") == 2
 
 
-def test_a_fenced_copy_stays_down_and_resume_names_the_way_out(new_lab):
+@pytest.mark.parametrize("has_newer_data", [False, True])
+def test_a_fenced_copy_stays_down_and_resume_names_the_way_out(new_lab, has_newer_data):
     lab = new_lab()
     primary, standby = pause_with_older_copy(lab)
     commit(primary, standby)
@@ -102,6 +105,10 @@ def test_a_fenced_copy_stays_down_and_resume_names_the_way_out(new_lab):
     wait_for(lambda: not primary.postmaster(), 30, "the copy is fenced")
     resumed = primary.replctl("cluster", "resume")
     assert f'"replctl standby promote --accept-data-loss" on "{standby.name}"' in " ".join((resumed.out + resumed.err).split())
+    if has_newer_data:
+        primary.run("sh", "-c", "mv pgdata older && mv newer pgdata")
+        assert lab.wait_healthy(60).value("select max(n) from kept") == 2
+        return
     standby.replctl("standby", "promote", "--accept-data-loss", "--yes")
     wait_for(lambda: lab.primaries() == [standby], 60, "the standby is promoted")
     assert standby.value("select max(n) from kept") == 2

@@ -227,8 +227,10 @@ void primary::judge_death() {
     if (rounds_.proposal() && rounds_.committed() && rounds_.committed()->paused &&
         !rounds_.proposal()->paused)
         return;
+    // R26.9: a start in place would make it writable.
+    if (postgres_.foreign()) return reign_.stop(*postgres_.foreign(), now_);
     // R58: it was shut down cleanly without notice, as by pg_ctl.
-    const bool keeps_tables = server_.keeps_unlogged && !postgres_.foreign() &&
+    const bool keeps_tables = server_.keeps_unlogged &&
                               !server_.shutting_down.contains(config_.id) &&
                               in_force(rule::unlogged_kept);
     if ((server_.keeps_role || keeps_tables) && reign_.is(reign::phase::leading) &&
