@@ -341,6 +341,12 @@ def test_pgbackrest_repairs_a_tablespace_and_keeps_the_other_files(new_lab):
     clone(standby, "--in-place", "--command", command)
     assert standby.value("select count(*) from damaged") == 10000 and os.stat(whole).st_ino == inode
     pair(lab)
+    tar = folder(lab, "tar")
+    primary.pg("pg_basebackup", "-d", primary.dsn, "-D", tar, "-Ft", "-c", "fast", "-X", "none", "--no-sync")
+    clone(standby, "--in-place", "--command", f"rm -r %d/* {ours}/* && tar -xf {tar}/base.tar -C %d && tar -xf {tar}/[0-9]*.tar -C {ours}"
+          f" && sed -i 's|{theirs}|{ours}|' %d/tablespace_map")
+    assert standby.value("select count(*) from whole") == 10000
+    pair(lab)
     incomplete = standby.replctl("standby", "clone", "--yes", "--in-place", "--command", f"{command} && rm -r {ours}/PG_*", check=False, limit=180)
     assert incomplete.code == 6 and ours in incomplete.err and not standby.postmaster()
     clone(standby, "--discard")

@@ -8,7 +8,6 @@
 
 #include <algorithm>
 #include <set>
-#include <sstream>
 #include <system_error>
 #include <utility>
 
@@ -16,6 +15,7 @@
 #include "platform/os_error.hpp"
 #include "platform/paths.hpp"
 #include "postgres/datadir/layout.hpp"
+#include "postgres/datadir/tablespace.hpp"
 #include "process/proc_table.hpp"
 
 namespace repld {
@@ -26,19 +26,14 @@ namespace {
 
 // Marks a directory that repld may remove.
 constexpr const char* staging_marker = "repld.restored";
-constexpr std::size_t map_bytes_max = 1024 * 1024;
 
-// A backup as tar files has this file, with lines of "OID path". From it PostgreSQL would make
-// links of tablespaces that lead to the cluster's own.
+// PostgreSQL would make links from the map that lead to the cluster's own tablespaces.
 result<void> check_map(const fs::path& data) {
-    const auto map = platform::read_file(data / tablespace_map, map_bytes_max);
-    if (!map && map.error().code == errc::refused) return {};
-    if (!map) return map.error();
-    std::istringstream lines(*map);
-    for (std::string line; std::getline(lines, line);) {
-        const std::string oid = line.substr(0, line.find(' '));
+    const auto mapped = postgres::mapped_tablespaces(data);
+    if (!mapped) return mapped.error();
+    for (const auto& [oid, location] : *mapped) {
         std::error_code failed;
-        if (oid.empty() || fs::is_symlink(data / "pg_tblspc" / oid, failed)) continue;
+        if (fs::is_symlink(data / "pg_tblspc" / oid, failed)) continue;
         return error{errc::refused,
                      fmt::format("tablespace {} is missing from the restored data", oid), "",
                      "Make postgres.backup.restore in repld.yaml restore it into the directory %t "

@@ -23,9 +23,6 @@ struct staging_dir {
     [[nodiscard]] std::filesystem::path access() const { return root / "pg_hba.conf"; }
 };
 
-// A file in restored data. The links in pg_tblspc count, so it must be removed before a start.
-inline constexpr const char* tablespace_map = "tablespace_map";
-
 // The links in pg_tblspc. An in-place tablespace moves with the data directory. Errors: io.
 [[nodiscard]] result<std::vector<std::filesystem::path>> tablespace_links(
     const std::filesystem::path& data);

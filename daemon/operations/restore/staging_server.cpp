@@ -18,6 +18,7 @@
 #include "postgres/client/connection.hpp"
 #include "postgres/client/conninfo.hpp"
 #include "postgres/datadir/layout.hpp"
+#include "postgres/datadir/tablespace.hpp"
 #include "postgres/format/conf_files.hpp"
 #include "postgres/format/member_mark.hpp"
 #include "postgres/gate/gate_setting.hpp"
@@ -49,7 +50,7 @@ constexpr const char* all_wal = "1TB";
 // Removes the files that belong to the server from which the backup was made.
 result<void> forget_origin(const fs::path& data) {
     for (const char* name : {"standby.signal", "recovery.signal", "promote", "postmaster.pid",
-                             "postmaster.opts", postgres::mark_name, tablespace_map})
+                             "postmaster.opts", postgres::mark_name, postgres::tablespace_map})
         if (auto gone = platform::remove_file_durably(data / name); !gone) return gone;
     for (const fs::path& slot :
          postgres::list_directory(data / "pg_replslot").value_or(std::vector<fs::path>()))

@@ -37,14 +37,20 @@ result<void> check_major_version(const std::filesystem::path& folder, int major)
                  "Take a new backup after a major upgrade, or clone from a member with --from."};
 }
 
-// A standby starts without a tablespace's files, and would be promoted without them.
-result<void> check_tablespaces(const std::filesystem::path& folder) {
+// A standby starts without a tablespace's files, and would be promoted without them. The links are
+// made now, so that later steps see the tablespaces that the server will use.
+result<void> link_and_check_tablespaces(const std::filesystem::path& folder) {
     const auto major = data_directory_version(folder);
     if (!major) return major.error();
+    const auto mapped = mapped_tablespaces(folder);
+    if (!mapped) return mapped.error();
+    for (const auto& [oid, location] : *mapped)
+        if (auto made = point_link(folder / "pg_tblspc" / oid, location); !made) return made;
     const auto links = list_directory(folder / "pg_tblspc");
     if (!links) return links.error();
     for (const std::filesystem::path& link : *links)
-        if (own_directories_in(link, *major).empty())
+        if (link.filename().native().find_first_not_of("0123456789") == std::string::npos &&
+            own_directories_in(link, *major).empty())
             return error{
                 errc::refused,
                 fmt::format("the clone command has not restored tablespace {}",
@@ -134,7 +140,8 @@ task<result<void>> restore_by_command(restore_request request) {
     const wal_position last{control->timeline, control->checkpoint};
     if (const std::string why = request.history ? request.history(last) : ""; !why.empty())
         co_return not_ours(why);
-    co_return co_await request.disk(async::job(check_tablespaces, request.folder), judge_limit);
+    co_return co_await request.disk(async::job(link_and_check_tablespaces, request.folder),
+                                    judge_limit);
 }
 
 }  // namespace repld::postgres
