@@ -78,6 +78,20 @@ std::string last_damage_error(const server_settings& settings, const log_positio
                             since);
 }
 
+// Where such an error has occurred. Nothing: its message does not say.
+std::optional<lsn> position_in(const std::string& message) {
+    const auto at = message.find(" at ");
+    if (at == std::string::npos) return std::nullopt;
+    const std::string rest = message.substr(at + 4);
+    return parse_lsn(rest.substr(0, rest.find_first_not_of("0123456789ABCDEF/")));
+}
+
+// A page header may lie between the two.
+bool is_next_record(lsn position, lsn replayed) {
+    constexpr std::uint64_t page_header_max = 40;
+    return position >= replayed && position.value <= replayed.value + page_header_max;
+}
+
 // A stream that breaks off within a record ends at a page boundary. What lies beyond that fails as
 // a page, and not as a record.
 bool has_unreplayed_record(const observation& seen) {
@@ -174,13 +188,14 @@ task<std::string> halted_recovery::find_no_stream_cause(const observation& seen,
     if (has_unreplayed_record(seen)) {
         const auto invalid = co_await server_.log_reading.run(
             async::job(last_header_error, server_.settings, no_stream_.log), until(deadline) / 2);
-        if (invalid && (invalid->find(" at " + to_string(seen.replay)) != std::string::npos)) {
+        if (invalid && position_in(*invalid) == seen.replay) {
             no_stream_.fault = error_kind::wal_mismatch;
             co_return fmt::format("the received WAL does not continue its own ({})", *invalid);
         }
         const auto damage = co_await server_.log_reading.run(
             async::job(last_damage_error, server_.settings, no_stream_.log), until(deadline) / 2);
-        if (damage && !damage->empty()) {
+        if (damage && !damage->empty() &&
+            is_next_record(position_in(*damage).value_or(seen.replay), seen.replay)) {
             no_stream_.fault = error_kind::data_damaged;
             co_return fmt::format("its WAL is damaged at {} ({})", to_string(seen.replay), *damage);
         }
