@@ -114,6 +114,8 @@ def test_a_slow_archive_gets_the_backlog_before_the_rewind(trio, archive):
     old.sql("select pg_reload_conf()")
     trio.primary().replctl("cluster", "settings", "max_lag", "16MB")
     assert [name for name in missing if not archived.has_segment(archive.path, name)] == []
+    archive.add_row()
+    archived.history_is_archived(trio)   # the archive may have refused it as a duplicate
 
 
 def told_of_half(host, since, name, there):

@@ -174,6 +174,8 @@ def test_a_second_promotion_gets_its_checkpoint_although_the_first_did_not(trio,
     twice, = wait_for(lambda: trio.primaries(standbys), 60, "a new primary")
     between, = set(standbys) - {twice}
     wait_for(lambda: trio.streaming(between, twice), 20, "the standby follows")
+    wait_for(lambda: twice.replctl("cluster", "whatif", "--lose", twice.name, form="json", check=False).json["rows"][0]["verdict"] == "automatic",
+             40, "an election no longer needs the lost primary")
     assert twice.value(checkpointed) < twice.value(TIMELINE)
     trio.network.cut(twice.name, "drop")
     wait_primary(between)
