@@ -116,6 +116,21 @@ def test_a_script_that_stores_nothing_is_found_and_its_wal_archived(new_lab):
     assert exit_code(primary) == 0 and restores_everything(primary)
 
 
+def test_a_segment_that_repld_adds_before_a_new_archive_causes_no_gap(new_lab):
+    """The new archive begins after two segments that it lacks, and only the first is still in pg_wal."""
+    lab = build(new_lab(), data=1)
+    primary, archive = lab["n1"], pathlib.Path(Archive(lab).path)
+    hook(primary, "exit 0")
+    kept, gone = add_unchecked_rows(lab, 2)
+    await_verdict(primary, "no", 200)
+    for file in [*archive.iterdir(), pathlib.Path(primary.data, "pg_wal", gone)]:
+        file.unlink()
+    hook(primary, "")
+    add_unchecked_rows(lab, 2)
+    wait_for((archive / kept).exists, 90, "repld has archived the first")
+    wait_for(lambda: exit_code(primary) == 0 and not verdict(primary)["file"], 90, "no gap is reported")
+
+
 @needs_postgres(14)
 def test_a_restore_command_that_stops_working_is_a_finding(new_lab):
     primary = build(new_lab(), data=1)["n1"]

@@ -396,13 +396,15 @@ task<bool> gap_check::is_overtaken(postgres::segment_number number) {
 }
 
 // WAL expires from its beginning, so once the segment before a gap is gone, no backup from before
-// the gap is left to restore.
+// the gap is left to restore. Segments that repld has filled in are no sign of such a backup.
 task<gap_check::outcome> gap_check::report_missing(postgres::wal_segment segment,
                                                    const char* evidence) {
-    const postgres::segment_number before = segment.number - 1;
+    postgres::segment_number before = segment.number - 1;
+    while (has_segment(ledger().filled, path_.segment(before))) --before;
     if (!has_segment(ledger().unverified, path_.segment(before)) &&
         !ledger().suspects.contains(path_.name(before))) {
         const examined_copy copy = co_await fetch(path_.name(before));
+        if (found_.unanswered) co_return outcome::pending;
         // The rest of what was dropped with it is no more in the archive than this one.
         for (const api::segment_range& range : api::segment_set(ledger().dropped))
             if (copy.absent && has_segment({range}, segment)) settle(range);
