@@ -9,6 +9,7 @@
 #include "operations/restore/staging_server.hpp"
 #include "platform/os_error.hpp"
 #include "postgres/datadir/layout.hpp"
+#include "postgres/datadir/tablespace.hpp"
 #include "postgres/format/settings_file.hpp"
 #include "restored_pair.hpp"
 
@@ -255,9 +256,9 @@ TEST_CASE("restore: a tool finds the disk of each tablespace under its name") {
     CHECK(check_links(place, {slow}));
     CHECK(check_links(place, {}).error().code == errc::refused);
     // PostgreSQL would make a link to the cluster's own tablespace.
-    lay_down(place.data() / tablespace_map, "16384 /srv/slow\n");
+    lay_down(place.data() / postgres::tablespace_map, "16384 /srv/slow\n");
     CHECK(check_links(place, {slow}));
-    lay_down(place.data() / tablespace_map, "16384 /srv/slow\n16385 /srv/fast\n");
+    lay_down(place.data() / postgres::tablespace_map, "16384 /srv/slow\n16385 /srv/fast\n");
     CHECK(check_links(place, {slow}).error().message.find("16385") != std::string::npos);
     // Nothing is taken that is there already.
     fs::remove_all(place.root);
