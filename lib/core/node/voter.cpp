@@ -434,8 +434,10 @@ bool voter::raise_promise(const message_received& cause, const ballot& to, nonce
                 refused_ = {cause, now_};
                 return false;
             }
-            if (postgres_.is_busy() && !in_vain && !freezes_early())
+            if (postgres_.is_busy() && !in_vain && !freezes_early()) {
+                if (server_.state == server_state::stopped) refused_ = {cause, now_};
                 return refuse("an operation on its PostgreSQL server is in progress");
+            }
             standing_.give_way();
             freeze_for(cause, to);
             return false;
@@ -452,6 +454,9 @@ bool voter::raise_promise(const message_received& cause, const ballot& to, nonce
 // heartbeat.
 void voter::hear_refused() {
     if (!refused_ || refuse_server()) return;
+    // A service manager takes a while to launch the server.
+    if (server_.state == server_state::stopped && postgres_.is_busy() && postgres_.must_freeze(0))
+        return;
     const auto [cause, at] = *std::exchange(refused_, std::nullopt);
     if (now_ - at > refused_counts) return;
     if (const auto* value = std::get_if<accept>(&cause.body)) hear(cause.from, *value);

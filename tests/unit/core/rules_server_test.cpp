@@ -414,3 +414,23 @@ TEST_CASE("R13 a round that came while the server was being shut down is answere
     CHECK(n.last<grant_answer>(4)->granted);
     CHECK(n.daemon.view().leader == 4);
 }
+
+TEST_CASE("R13 a round that came before a service manager had launched the server is answered") {
+    lone_node n(stored(2));
+    n.pass(20s);
+    server_observation seen;
+    seen.state = server_state::stopped;
+    n.see(seen);
+    n.pass(10ms);
+    REQUIRE(n.last_task<start_standby>() != nullptr);
+    n.receive(4, lone_node::accept_of(4, 9, 1, agreed(6, 4)));
+    REQUIRE(n.last<grant_answer>(4) != nullptr);
+    CHECK_FALSE(n.last<grant_answer>(4)->granted);
+    n.forget();
+    n.see(seen);
+    CHECK(n.last<grant_answer>(4) == nullptr);
+    seen.state = server_state::starting;
+    n.see(seen);
+    REQUIRE(n.last<grant_answer>(4) != nullptr);
+    CHECK(n.last<grant_answer>(4)->granted);
+}
