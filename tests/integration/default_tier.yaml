@@ -62,7 +62,8 @@ mark:
   - test_mark.py::test_standby_made_primary_without_a_promotion[running]
   - test_mark.py::test_state_directory_of_a_former_primary_is_lost[by_hand]
   - test_mark.py::test_an_older_snapshot_does_not_become_the_primary
-  - test_last_copy.py::test_the_failover_after_a_refused_copy_has_every_row[0]
+  - test_last_copy.py::test_the_failover_after_a_refused_copy_has_every_row[0-promote]
+  - test_last_copy.py::test_the_failover_after_a_refused_copy_has_every_row[0-restart]
   - test_mark.py::test_a_stale_standby_is_not_adopted_unasked[trusted]
 # Two writers: a member votes although its server still runs from a directory that was replaced.
 data_directory:
