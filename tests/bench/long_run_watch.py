@@ -64,7 +64,7 @@ class Watch:
                 connection = None
 
     def _poll_standby(self):
-        query = "select from pg_stat_replication where sync_state = 'quorum' and state = 'streaming' and not pg_is_in_recovery()"
+        query = "select 1 from pg_stat_replication where sync_state = 'quorum' and state = 'streaming' and not pg_is_in_recovery()"
         while not self._stopped.wait(STANDBY_INTERVAL):
             # The walsender of a lost host remains for a while.
             hosts = [host for host in self.cluster.data if host.running]
