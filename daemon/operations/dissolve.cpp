@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -94,7 +95,6 @@ task<result<void>> end_membership(const dissolve_context& ctx) {
     const cluster_state state = *ctx.cluster.state();
     for (const member& m : state.members)
         if (m.id != ctx.cluster.id()) ctx.addresses.keep_for(m.id, m.address, farewell_time);
-    const join_state::attempt exclusive(ctx.joining);
     if (ctx.server != nullptr) {
         const auto seen = co_await ctx.server->observe();
         const node_id upstream = upstream_of(ctx, ctx.cluster.id());
@@ -137,6 +137,8 @@ task<result<void>> end_membership(const dissolve_context& ctx) {
 task<result<line_list>> leave_for_good(const dissolve_context& ctx) {
     if (auto why = why_node_stays(ctx)) co_return std::move(*why);
     const bool stranded = is_stranded(ctx);
+    // Keeps the jobs off the server, and the archive gate in force, until the hand-over is done.
+    std::optional<join_state::attempt> exclusive(std::in_place, ctx.joining);
     if (ctx.cluster.is_member())
         if (const auto ended = co_await end_membership(ctx); !ended) co_return ended.error();
     line_list left;
@@ -152,6 +154,7 @@ task<result<line_list>> leave_for_good(const dissolve_context& ctx) {
             return server.hand_over(passfile, hand_over_limit);
         };
     const auto handed = co_await ctx.server->borrow(std::move(hand_over));
+    exclusive.reset();
     if (!handed) co_return handed.error();
     const auto slots = co_await ctx.slots.end_failover();
     if (!slots) co_return slots.error();

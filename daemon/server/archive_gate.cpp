@@ -180,9 +180,7 @@ task<std::shared_ptr<void>> archive_gate::begin_promotion(postgres::promotion_fa
 }
 
 archive_gate::setting_basis archive_gate::current_basis() const {
-    const cluster_state* const state = context_.cluster.state();
-    return {last_.postmaster, last_.loaded_at, last_.in_recovery,
-            context_.cluster.is_member() && !(state->paused && state->paused->dissolves)};
+    return {last_.postmaster, last_.loaded_at, last_.in_recovery, context_.cluster.is_member()};
 }
 
 bool archive_gate::needs_setting() const {

@@ -297,3 +297,15 @@ def test_an_idle_synchronous_cluster_does_not_poll_the_archive(new_lab):
     wait_for(lambda: time.time() - os.path.getmtime(calls) > 30, 100, "half a minute without a call")
     size = os.path.getsize(calls)
     holds_for(10, lambda: os.path.getsize(calls) == size, "it stays quiet")
+
+
+def test_the_standbys_of_a_dissolved_cluster_stream_although_the_archive_answers_every_name(new_lab):
+    """Dissolving makes them reconnect, and recovery asks the archive first."""
+    lab = new_lab()
+    archived.build(lab, data=2, wrap=commands_of(lab).install().wrap)
+    primary, standby = lab.data_hosts()
+    commands_of(lab).behave("error_page")
+    primary.replctl("cluster", "dissolve", "--yes", limit=60)
+    primary.sql("insert into kept values (1)", deadline=10)
+    wait_for(lambda: standby.value("select count(*) from kept") == 1, 30, "the standby streams")
+    assert not any("repld-gate" in host.value("show restore_command") for host in (primary, standby))

@@ -17,6 +17,10 @@ using namespace std::chrono_literals;
 namespace fs = std::filesystem;
 
 constexpr duration files_back_limit = 5s;
+constexpr duration reconnect_poll_interval = 20ms;
+constexpr const char* read_stream =
+    "SELECT pg_is_in_recovery() AS rec, coalesce((SELECT pid::text "
+    "FROM pg_catalog.pg_stat_wal_receiver WHERE status = 'streaming'), '') AS receiver";
 
 // Keeps the first error.
 void note_first(result<void>& outcome, result<void> done) {
@@ -144,16 +148,25 @@ task<result<void>> server_controller::let_go(duration limit) {
 task<result<void>> server_controller::hand_over(std::string passfile, duration limit) {
     const auto held = state_;
     const boot_time deadline = platform::boot_now() + limit;
-    auto rows = co_await held->statement_until("SELECT pg_is_in_recovery() AS rec", deadline);
+    auto rows = co_await held->statement_until(read_stream, deadline);
     if (!rows) co_return std::move(rows).error();
     const bool standby = rows->flag(0, "rec");
+    const std::string receiver(rows->text(0, "receiver"));
     auto changes = co_await held->disk.run(
         async::job(hand_files_over, held->settings.data_directory, std::move(passfile), standby),
         files_back_limit);
     if (!changes) co_return changes.error();
     result<void> outcome = co_await held->return_kept_wal(held->link, deadline);
+    const bool reconnects = !receiver.empty() && changes->contains("primary_conninfo");
     // Also without a change: an earlier call may have ended before its reload.
     note_first(outcome, co_await held->running.change(std::move(*changes), deadline));
+    // Recovery asks the archive before it reconnects, so the gate stays until the stream is back.
+    while (reconnects && outcome && until(deadline) > limit / 3) {
+        rows = co_await held->statement_until(read_stream, deadline);
+        if (!rows) break;
+        if (const auto now = rows->text(0, "receiver"); !now.empty() && now != receiver) break;
+        co_await pause_for(reconnect_poll_interval);
+    }
     note_first(outcome, co_await change_gate(*held, held->running, std::nullopt, deadline));
     if (!standby) co_return outcome;
     // Its list was meant for a promotion by repld.
