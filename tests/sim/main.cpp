@@ -106,7 +106,11 @@ int run_many(const options& o, const mix* only) {
     std::printf("%s", to_text(f).c_str());
     for (const failure& one : f.failures)
         std::printf("\n%s\n%s", how_to_repeat(one).c_str(), findings_text(one.got).c_str());
-    if (!f.failures.empty()) explain(f.failures.front().what, f.failures.front().got, o);
+    if (!f.failures.empty()) {
+        explain(f.failures.front().what, f.failures.front().got, o);
+        // CI keeps only the end of the output.
+        std::printf("\n%s\n", how_to_repeat(f.failures.front()).c_str());
+    }
     if (o.check_determinism && f.clean()) std::printf("each was run twice and came out the same\n");
     return f.clean() ? 0 : 1;
 }
