@@ -330,6 +330,8 @@ void keeper::fence_if_writable() {
         out_.write();
     }
     rejoin_.start_over();
+    // Until repld starts it, a start by hand would stream from its former upstream (R26.8).
+    not_before_ = now_;
     postgres_.explain("fenced: it was writable without a lease");
     out_.say(severity::warning, "fence",
              "fencing PostgreSQL because it is writable without a lease");
