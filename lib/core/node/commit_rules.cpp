@@ -270,7 +270,11 @@ bool commit_rules::target_has_flushed(const sync_target& target) const {
 void commit_rules::keep_asynchronous() {
     if (!reign_.is_reclaiming() && (!should_hold() || (in_effect_ && in_effect_->hold)))
         rounds_.confirm_stops();
-    if (!rounds_.is_writable() || server_.state != server_state::primary || !rounds_.committed() ||
+    const bool is_held = in_effect_ && in_effect_->hold;
+    // A server that keeps repld's queries waiting may still acknowledge the commits of others.
+    const bool may_commit =
+        server_.state == server_state::primary || (server_.stalled && should_hold() != is_held);
+    if (!rounds_.is_writable() || !may_commit || !rounds_.committed() ||
         rounds_.committed()->sync || now_ < not_before_)
         return;
     const commit_rule rule = asynchronous_rule(should_hold());
@@ -288,7 +292,6 @@ void commit_rules::keep_asynchronous() {
         return;
     if (!in_effect_ && !uncertain_ && !server_.commits_wait) in_effect_ = asynchronous_rule(false);
     // Another session changed the setting, or the belief was wrong.
-    const bool is_held = in_effect_ && in_effect_->hold;
     if (!is_held && server_.commits_wait) in_effect_.reset();
     if (in_effect_ == rule) return;
     if (is_held)
