@@ -119,7 +119,7 @@ foreach(mix backlog steady_lag slow_standby unable_standby failed_primary replac
   set_tests_properties(sim.${mix} PROPERTIES LABELS sim TIMEOUT 300)
 endforeach()
 foreach(name fast_clock_waits force_quorum_repeated leader_during_catch_up promotion_repeated hold_in_a_stall
-    known_leader_during_catch_up strayed_started_by_hand strict_off_in_a_restart two_winners_one_number)
+    known_leader_during_catch_up pause_of_a_missed_term strayed_started_by_hand strict_off_in_a_restart two_winners_one_number)
   add_test(NAME sim.${name} COMMAND repld_sim --schedule ${CMAKE_CURRENT_SOURCE_DIR}/schedules/${name}.txt)
   set_tests_properties(sim.${name} PROPERTIES LABELS sim TIMEOUT 60)
 endforeach()

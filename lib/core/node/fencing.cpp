@@ -145,7 +145,7 @@ void fencing::resume_by_force(std::uint64_t id) {
             reply{id, error{errc::refused,
                             fmt::format("the primary {} is still reachable", durable_.name_of(old)),
                             "", "Resume without --force."}});
-    term_number term = std::max(durable_.promise.to.term, durable_.accepted->under.term);
+    term_number term = std::max(durable_.promise.to.term, others_.newest().under.term);
     if (others_.leader() && others_.leader()->leader == old)
         term = std::max(term, others_.leader()->under.term);
     // This node may have missed the last ballots of that leader.
