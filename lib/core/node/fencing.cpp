@@ -145,11 +145,14 @@ void fencing::resume_by_force(std::uint64_t id) {
             reply{id, error{errc::refused,
                             fmt::format("the primary {} is still reachable", durable_.name_of(old)),
                             "", "Resume without --force."}});
-    term_number term = std::max(durable_.promise.to.term, others_.newest().under.term);
+    term_number term = std::max(durable_.promise.to.term, durable_.accepted->under.term);
     if (others_.leader() && others_.leader()->leader == old)
         term = std::max(term, others_.leader()->under.term);
     // This node may have missed the last ballots of that leader.
     term = std::max(term, others_.paused_term_of(old));
+    if (const accepted_value& newest = others_.newest();
+        newest.value.paused && newest.under.node == old)
+        term = std::max(term, newest.under.term);
     announce({term, old}, true);
     others_.pass_pause({term, old});
     standing_.wait({});
