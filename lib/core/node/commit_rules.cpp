@@ -272,8 +272,8 @@ void commit_rules::keep_asynchronous() {
         rounds_.confirm_stops();
     const bool is_held = in_effect_ && in_effect_->hold;
     // A server that keeps repld's queries waiting may still acknowledge the commits of others.
-    const bool may_commit =
-        server_.state == server_state::primary || (server_.stalled && should_hold() != is_held);
+    const bool may_commit = server_.state == server_state::primary ||
+                            (server_.stalled && (uncertain_ || should_hold() != is_held));
     if (!rounds_.is_writable() || !may_commit || !rounds_.committed() ||
         rounds_.committed()->sync || now_ < not_before_)
         return;
