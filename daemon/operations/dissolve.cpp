@@ -136,7 +136,6 @@ task<result<void>> end_membership(const dissolve_context& ctx) {
 // Returns what is left on this host.
 task<result<line_list>> leave_for_good(const dissolve_context& ctx) {
     if (auto why = why_node_stays(ctx)) co_return std::move(*why);
-    const bool stranded = is_stranded(ctx);
     // Keeps the jobs off the server, and the archive gate in force, until the hand-over is done.
     std::optional<join_state::attempt> exclusive(std::in_place, ctx.joining);
     if (ctx.cluster.is_member())
@@ -145,10 +144,6 @@ task<result<line_list>> leave_for_good(const dissolve_context& ctx) {
     if (ctx.server == nullptr) co_return left;
     if (ctx.server->last().core.state == server_state::primary)
         left = co_await restore_subscriptions(ctx);
-    if (stranded)
-        left.emplace_back(
-            "a standby that is not streaming; if no server is the primary, run "
-            "\"SELECT pg_promote()\" on the most advanced one");
     borrowed_step hand_over =
         [passfile = ctx.proofs.secrets().passfile()](postgres::server_controller& server) {
             return server.hand_over(passfile, hand_over_limit);
@@ -159,6 +154,10 @@ task<result<line_list>> leave_for_good(const dissolve_context& ctx) {
     const auto slots = co_await ctx.slots.end_failover();
     if (!slots) co_return slots.error();
     const auto seen = co_await ctx.server->observe();
+    if (is_stranded(ctx))
+        left.emplace_back(
+            "a standby that is not streaming; if no server is the primary, run "
+            "\"SELECT pg_promote()\" on the most advanced one");
     for (const postgres::slot_facts& slot : seen.slots) {
         if (!slot.name.starts_with("repld_") && !seen.in_recovery) continue;
         left.push_back(fmt::format(R"(replication slot "{}")", slot.name));

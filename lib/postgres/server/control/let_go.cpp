@@ -157,7 +157,7 @@ task<result<void>> server_controller::hand_over(std::string passfile, duration l
         files_back_limit);
     if (!changes) co_return changes.error();
     result<void> outcome = co_await held->return_kept_wal(held->link, deadline);
-    const bool reconnects = !receiver.empty() && changes->contains("primary_conninfo");
+    const bool reconnects = changes->contains("primary_conninfo");
     // Also without a change: an earlier call may have ended before its reload.
     note_first(outcome, co_await held->running.change(std::move(*changes), deadline));
     // Recovery asks the archive before it reconnects, so the gate stays until the stream is back.
