@@ -3,7 +3,7 @@ import signal
 from contextlib import ExitStack
 
 import slotted
-from conftest import needs_postgres
+from conftest import PATIENT, needs_postgres
 from lab import processes
 from lab.consumers import Load, OffsetConsumer, consume_until, copies, slot_names, wait_for_copies
 from lab.host import Host
@@ -163,6 +163,18 @@ def test_a_failover_slot_is_held_and_stays_one(new_lab):
     new.sql("insert into items values (-1)")
     acknowledge(new, "cdc")
     assert new.value("select failover from pg_replication_slots where slot_name = 'cdc'") and -1 in changes(new, "cdc")
+
+
+@needs_postgres(17)
+def test_the_consumer_of_a_failover_slot_resumes_after_a_lost_host_with_default_timings(new_lab):
+    lab = build(new_lab(), **PATIENT)
+    primary = lab.primary()
+    primary.sql("select pg_create_logical_replication_slot('cdc', 'test_decoding', failover => true)")
+    with OffsetConsumer(lab.data_hosts(), "cdc"), Load(lab.data_hosts()):
+        wait_for_copies(primary, "ready")
+    new, report = promoted(lab, lambda old: old.power_off())
+    new.sql("insert into items values (-1)")
+    assert all_intact(report) and "cdc" not in at_risk(new) and -1 in changes(new, "cdc"), report
 
 
 @needs_postgres(17)

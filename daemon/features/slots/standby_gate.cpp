@@ -12,14 +12,17 @@ namespace {
 
 // The list is updated about once a second, and a stall must end within degrade_delay.
 constexpr duration gate_update_delay = std::chrono::milliseconds(1250);
+// R48: a standby must know that it is still listed when it wins the election after a lost host.
+// Besides the lease, that takes the age of the last report and the election itself.
+constexpr duration failover_allowance = std::chrono::seconds(4);
 
 }  // namespace
 
 slot_names standby_gate::update(const slot_names& candidates, const server_slots& primary,
                                 const cluster_settings& settings, boot_time now) {
     const slot_names listed = listed_slots(primary.synchronized);
-    const duration patience =
-        std::max(settings.degrade_delay - gate_update_delay, duration::zero());
+    const duration patience = std::max(settings.degrade_delay - gate_update_delay,
+                                       settings.lease_duration + failover_allowance);
     std::erase_if(standbys_, [&](const auto& each) { return !candidates.contains(each.first); });
     slot_names wanted;
     for (const std::string& name : candidates) {

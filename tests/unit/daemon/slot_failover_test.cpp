@@ -569,12 +569,23 @@ TEST_CASE("R50 a copy gives way to slot_retention, to the disk and to VACUUM") {
     }
 }
 
+TEST_CASE("with default settings a standby stays listed for longer than a failover takes") {
+    server_slots primary{.slots = {physical_slot("repld_2", 100)}, .wal_end = lsn{100}};
+    primary.slots[0].active = true;
+    primary.synchronized = "repld_2";
+    const cluster_settings settings = new_cluster_settings();
+    standby_gate gate;
+    CHECK(gate.update({"repld_2"}, primary, settings, boot_time{100s}) == slot_names{"repld_2"});
+    CHECK(gate.stays_for("repld_2") > settings.lease_duration + 2s);
+}
+
 TEST_CASE("consumers wait for a standby that makes no progress for degrade_delay at most") {
     const slot_names both{"repld_2", "repld_3"};
     server_slots primary{.slots = {physical_slot("repld_2", 100), physical_slot("repld_3", 100)},
                          .wal_end = lsn{100}};
     primary.slots[0].active = primary.slots[1].active = true;
     cluster_settings settings;
+    settings.lease_duration = 2s;
     standby_gate gate;
     const boot_time start{100s};
     CHECK(gate.update(both, primary, settings, start) == both);
