@@ -54,6 +54,7 @@ endfunction()
 
 # The parsers under test.
 set(parsers
+  api/cause.cpp api/codec.cpp api/error_codec.cpp
   core/cluster_state.cpp core/edit_distance.cpp core/error.cpp core/settings.cpp core/types.cpp core/units.cpp
   core/plain_text.cpp core/quoting.cpp core/strings.cpp core/utf8.cpp
   net/envelope.cpp net/frame.cpp net/hello.cpp net/http_message.cpp
@@ -66,7 +67,8 @@ set(parsers
   postgres/client/conninfo.cpp postgres/format/controldata.cpp postgres/format/data_mode.cpp
   postgres/format/settings_file.cpp postgres/format/wal_file.cpp postgres/rewind/rewind_fork.cpp
   postgres/server/postmaster.cpp postgres/server/server_title.cpp
-  process/proc_table.cpp protocol/json_text.cpp
+  process/proc_table.cpp
+  protocol/fields.cpp protocol/json_text.cpp protocol/message_codec.cpp protocol/state_codec.cpp
   storage/posix_file.cpp storage/register_file.cpp storage/register_reserve.cpp
   storage/register_store.cpp)
 list(TRANSFORM parsers PREPEND ${lib}/)
@@ -75,8 +77,7 @@ target_compile_options(fuzz_parsers PRIVATE -O1 ${sanitizers} ${coverage})
 target_link_libraries(fuzz_parsers PUBLIC fuzz_options spdlog::spdlog yaml-cpp OpenSSL::Crypto)
 fuzz_by_folder(fuzz_parsers)
 
-add_library(fuzz_codec STATIC ${lib}/protocol/fields.cpp ${lib}/protocol/message_codec.cpp
-                              ${lib}/protocol/state_codec.cpp random_value.cpp)
+add_library(fuzz_codec STATIC random_value.cpp)
 target_compile_options(fuzz_codec PRIVATE -O1 ${sanitizers} ${coverage})
 target_link_libraries(fuzz_codec PUBLIC fuzz_parsers)
 
