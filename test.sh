@@ -47,7 +47,7 @@ extended)
 release)
     tests/tools/deps.sh --neighbours "${extended_packages[@]}" debhelper debootstrap
     tests/tools/postgres_versions.sh
-    LAB_PG_BIN=$(tests/tools/postgres_versions.sh 18 | cut -d ' ' -f 2-)
+    LAB_PG_BIN=$(tests/tools/postgres_versions.sh 18 | sed -n 's/^18 //p')
     export LAB_PG_BIN REPLD_TEST_PG_BIN=$LAB_PG_BIN
     selection=(--tier 1 --tier 2 --also release --strict)
     jobs_per_core=3
