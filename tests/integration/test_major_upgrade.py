@@ -255,6 +255,7 @@ def test_a_service_that_asks(new_lab):
     lab.start_daemon(primary)
     assert cluster.serves(15) is primary
     assert "being started by a major upgrade" in primary.log_text()
+    wait_for(lambda: not os.path.exists(os.path.join(primary.dir, "state", "upgrade.json")), 10, "the undo has ended")
     cluster.leaves_nothing()
 
 
