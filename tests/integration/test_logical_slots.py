@@ -551,7 +551,7 @@ def test_consumers_wait_for_the_standbys_but_not_for_long(new_lab):
         processes.send(receiver, signal.SIGCONT)
         primary.replctl("cluster", "settings", "strict", "on")
         receiver = stalled_row(-2)
-        holds_for(6, lambda: -2 not in decoder.items(), "in strict mode it waits")
+        holds_for(10, lambda: -2 not in decoder.items(), "in strict mode it waits")
         processes.send(receiver, signal.SIGCONT)
         wait_for(lambda: -2 in decoder.items(), 20, "the consumer resumes with the standby")
     told = leaving.replctl("node", "leave", limit=90)

@@ -469,7 +469,7 @@ void slot_publisher::warn_of_idle_slots(std::vector<diagnostic>& found) {
     };
     const bool has_failover_slots = std::ranges::any_of(slots_, &slot_info::failover);
     for (const std::string& name : listed_slots(local_.synchronized))
-        if (has_failover_slots && idle_for(name) > settings.degrade_delay + 2s)
+        if (has_failover_slots && idle_for(name) > standby_gate::patience(settings) + 3s)
             found.push_back({fmt::format(R"(logical consumers are stalled: slot "{}" in )"
                                          "synchronized_standby_slots is inactive or does not exist",
                                          name),

@@ -10,7 +10,7 @@ namespace repld {
 
 namespace {
 
-// The list is updated about once a second, and a stall must end within degrade_delay.
+// The list is updated about once a second.
 constexpr duration gate_update_delay = std::chrono::milliseconds(1250);
 // R48: a standby must know that it is still listed when it wins the election after a lost host.
 // Besides the lease, that takes the age of the last report and the election itself.
@@ -18,11 +18,15 @@ constexpr duration failover_allowance = std::chrono::seconds(4);
 
 }  // namespace
 
+duration standby_gate::patience(const cluster_settings& settings) {
+    return std::max(settings.degrade_delay - gate_update_delay,
+                    settings.lease_duration + failover_allowance);
+}
+
 slot_names standby_gate::update(const slot_names& candidates, const server_slots& primary,
                                 const cluster_settings& settings, boot_time now) {
     const slot_names listed = listed_slots(primary.synchronized);
-    const duration patience = std::max(settings.degrade_delay - gate_update_delay,
-                                       settings.lease_duration + failover_allowance);
+    const boot_time until = now + patience(settings);
     std::erase_if(standbys_, [&](const auto& each) { return !candidates.contains(each.first); });
     slot_names wanted;
     for (const std::string& name : candidates) {
@@ -31,17 +35,18 @@ slot_names standby_gate::update(const slot_names& candidates, const server_slots
             standbys_.erase(name);
             continue;
         }
-        progress& known = standbys_.try_emplace(name, progress{slot->restart, now}).first->second;
+        progress& known = standbys_.try_emplace(name, progress{slot->restart, until}).first->second;
         // The slot of a host that has lost power stays active until wal_sender_timeout.
         const bool advances =
             slot->active && (slot->restart > known.flushed || slot->restart >= primary.wal_end);
-        if (advances) known.at = now;
+        // The standby relies on a time that it has been told, even if the settings change.
+        if (advances) known.until = std::max(known.until, until);
         known.flushed = slot->restart;
-        const bool stays = listed.contains(name) && (advances || now - known.at < patience);
+        const bool stays = listed.contains(name) && now < known.until;
         const bool joins =
             advances && bytes_between(slot->restart, primary.wal_end) <= settings.max_lag_bytes;
         if (stays || joins || settings.strict) wanted.insert(name);
-        known.stays_for = stays ? patience - (now - known.at) : duration::zero();
+        known.stays_for = stays ? known.until - now : duration::zero();
     }
     return wanted;
 }

@@ -11,6 +11,8 @@ namespace repld {
 
 class standby_gate {
 public:
+    // How long a standby that makes no progress stays in the list.
+    [[nodiscard]] static duration patience(const cluster_settings& settings);
     // `candidates`: the slots of the standbys that should stream from this primary. Returns those
     // to wait for.
     slot_names update(const slot_names& candidates, const server_slots& primary,
@@ -21,7 +23,7 @@ public:
 private:
     struct progress {
         lsn flushed{};
-        boot_time at{};
+        boot_time until{};
         duration stays_for{};
     };
     std::map<std::string, progress> standbys_;

@@ -573,13 +573,17 @@ TEST_CASE("with default settings a standby stays listed for longer than a failov
     server_slots primary{.slots = {physical_slot("repld_2", 100)}, .wal_end = lsn{100}};
     primary.slots[0].active = true;
     primary.synchronized = "repld_2";
-    const cluster_settings settings = new_cluster_settings();
+    cluster_settings settings = new_cluster_settings();
     standby_gate gate;
     CHECK(gate.update({"repld_2"}, primary, settings, boot_time{100s}) == slot_names{"repld_2"});
     CHECK(gate.stays_for("repld_2") > settings.lease_duration + 2s);
+    // A shorter lease does not shorten what it has been told.
+    settings.lease_duration = 2s;
+    primary.wal_end = lsn{200};
+    CHECK(gate.update({"repld_2"}, primary, settings, boot_time{108s}) == slot_names{"repld_2"});
 }
 
-TEST_CASE("consumers wait for a standby that makes no progress for degrade_delay at most") {
+TEST_CASE("with a short lease, consumers wait for a stalled standby for degrade_delay at most") {
     const slot_names both{"repld_2", "repld_3"};
     server_slots primary{.slots = {physical_slot("repld_2", 100), physical_slot("repld_3", 100)},
                          .wal_end = lsn{100}};
