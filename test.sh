@@ -46,7 +46,7 @@ extended)
     ;;
 release)
     tests/tools/deps.sh --neighbours "${extended_packages[@]}" debhelper debootstrap
-    tests/tools/postgres_versions.sh
+    tests/tools/postgres_versions.sh 13 14 15 16 17 18 19
     LAB_PG_BIN=$(tests/tools/postgres_versions.sh 18 | sed -n 's/^18 //p')
     export LAB_PG_BIN REPLD_TEST_PG_BIN=$LAB_PG_BIN
     selection=(--tier 1 --tier 2 --also release --strict)
@@ -55,7 +55,7 @@ release)
 all)
     tests/tools/deps.sh --neighbours "${extended_packages[@]}" aardvark-dns ansible-core chromium clang-22 debhelper debootstrap \
         docker-compose g++-aarch64-linux-gnu libclang-rt-22-dev lintian netavark podman qemu-user rpm runc
-    tests/tools/postgres_versions.sh
+    tests/tools/postgres_versions.sh 13 14 15 16 17 18 19
     selection=(--tier 1 --tier 2 --tier 3 --resume --strict)
     fuzz=ON
     ;;
