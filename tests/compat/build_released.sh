@@ -23,7 +23,7 @@ if [ ! -d "$cache/$commit" ]; then
     rm -rf "$work"
     mkdir -p "$work" "$cache"
     git archive "$commit" | tar -x -C "$work"
-    cmake --preset release -S "$work" -B "$work/build" -D REPLD_TESTS=OFF >/dev/null
+    REPLD_WERROR=OFF cmake --preset release -S "$work" -B "$work/build" -D REPLD_TESTS=OFF >/dev/null
     cmake --build "$work/build" --target repld replctl repld-guard
     mkdir "$staged"
     find "$work/build" -type f -perm -u+x \( -name repld -o -name replctl -o -name 'repld-g*' \) -exec cp -t "$staged" {} +
