@@ -184,7 +184,8 @@ def test_a_sync_worker_that_keeps_failing_is_reported(lab):
         return {each["node"] for each in lab.glance(lab["w"])["warnings"] if each["check"] == "slots" and "cdc" in each["text"]}
     primary.sql("revoke select on pg_replication_slots from public", database="repld")
     wait_for(lambda: warned_of() == {host.name for host in others}, 120, "each standby reports its worker")
-    assert primary.replctl("cluster", "show", check=False).code == 25
+    # The primary answers from the last statuses that it has received.
+    wait_for(lambda: primary.replctl("cluster", "show", check=False).code == 25, 3, "the primary has heard of it")
     primary.sql("grant select on pg_replication_slots to public", database="repld")
     wait_for(lambda: not warned_of(), 60, "the copies advance again")
     drop_everywhere(lab, "cdc")
