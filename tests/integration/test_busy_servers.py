@@ -5,6 +5,8 @@ import pathlib
 import re
 from concurrent.futures import ThreadPoolExecutor, wait
 
+import pytest
+
 from conftest import PATIENT, SETTINGS
 from hints import server_file
 from lab import sandbox, settings, slow_disk
@@ -120,15 +122,19 @@ def test_a_join_that_cannot_stream_ends_although_the_archive_feeds_it(new_lab):
     assert lab.wait_healthy(30) is primary
 
 
-def test_the_checkpoint_after_a_promotion_does_not_delay_degrading(new_lab):
+@pytest.mark.parametrize("page_seconds", [slow_disk.DELAY, 1])
+def test_the_checkpoint_after_a_promotion_does_not_delay_degrading(new_lab, page_seconds):
+    """With a second for each page, repld's checkpoint is due before the checkpointer has read the empty list."""
     lab = new_lab()
     slow_disk.install(lab)
-    lab.build(data=2, settings_={**SETTINGS, "degrade_delay": "3s"}, options={"postgres": slow_disk.SERVER})
+    # PostgreSQL's own checkpoint after the promotion must stay on schedule, or it reads no configuration either.
+    server = {**slow_disk.SERVER, "checkpoint_timeout": "1d"}
+    lab.build(data=2, settings_={**SETTINGS, "degrade_delay": "3s"}, options={"postgres": server})
     old, new = lab.data_hosts()
     wait_for(lambda: old.value("show synchronous_standby_names").startswith('ANY 1 ("n2"'), 30, "commits wait for the standby")
-    # Its pages take a minute to write.
+    # Its pages take at least a minute to write.
     old.sql("create table dirty with (fillfactor = 10) as select generate_series(1, 66000) n", deadline=60)
-    slow_disk.slow_down(new, "write")
+    slow_disk.slow_down(new, "write", page_seconds)
     old.power_off()
     wait_for(lambda: lab.primaries([new]), 30, "the standby takes over")
     new.sql("insert into dirty values (0)", deadline=15)

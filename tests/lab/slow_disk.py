@@ -27,10 +27,10 @@ def preload(lab, source):
     lab.environment = dict(lab.environment, LD_PRELOAD=library)
 
 
-def slow_down(host, kind):
+def slow_down(host, kind, seconds=DELAY):
     """`kind`: "read" for replay and recovery, "write" for checkpoints, "sync" to block WAL flushes,
     "control" to block updates of the control file."""
-    settings.write_file(os.path.join(host.dir, f"slow.{kind}"), " " * int(DELAY * 1e6), 0o644)
+    settings.write_file(os.path.join(host.dir, f"slow.{kind}"), " " * int(seconds * 1e6), 0o644)
 
 
 def slow_fsync(host, seconds):

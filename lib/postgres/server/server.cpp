@@ -201,6 +201,9 @@ task<result<void>> local_server::checkpoint(duration limit) {
     if (!where) co_return std::move(where).error();
     auto opened = co_await open_for_repair(where->to_string(), limit);
     if (!opened) co_return std::move(opened).error();
+    // The checkpointer reads no configuration during an immediate checkpoint, so commits would wait
+    // by the earlier rule until its end.
+    co_await held->rule.await_change(deadline);
     auto done = co_await (*opened)->query_simple("CHECKPOINT", until(deadline));
     if (!done) co_return std::move(done).error();
     co_return result<void>{};

@@ -528,16 +528,27 @@ task<result<void>> rule_keeper::set_by_file(commit_rule rule, std::string settin
 
 task<result<rule_effect>> rule_keeper::set(commit_rule rule, std::string setting,
                                            member_names names, boot_time deadline) {
-    rule_change now{*this, deadline};
-    if (rule.hold) co_return co_await now.hold();
-    if (rule.owners) co_return co_await now.give_back();
+    const auto now = begin_change(deadline);
+    if (rule.hold) co_return co_await now->hold();
+    if (rule.owners) co_return co_await now->give_back();
     auto listed = names_in(rule, names);
-    co_return co_await now.run(std::move(setting), std::move(listed));
+    co_return co_await now->run(std::move(setting), std::move(listed));
 }
 
 task<result<rule_effect>> rule_keeper::give_back(boot_time deadline) {
-    rule_change now{*this, deadline};
-    co_return co_await now.give_back();
+    const auto now = begin_change(deadline);
+    co_return co_await now->give_back();
+}
+
+std::shared_ptr<rule_keeper::rule_change> rule_keeper::begin_change(boot_time deadline) {
+    auto change = std::make_shared<rule_change>(*this, deadline);
+    change_ = change;
+    return change;
+}
+
+task<void> rule_keeper::await_change(boot_time deadline) {
+    const boot_time begun = platform::boot_now();
+    while (!change_.expired() && !passed(deadline)) co_await pause_for(look_interval(begun));
 }
 
 // In asynchronous mode synchronous_standby_names belongs to the owner. A hold replaces it for a

@@ -2,6 +2,7 @@
 // knows whether a list is repld's or the owner's.
 #pragma once
 
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -24,6 +25,8 @@ public:
     task<result<void>> set_by_file(commit_rule rule, std::string setting, boot_time deadline);
     // Restores the names that the owner has set.
     task<result<rule_effect>> give_back(boot_time deadline);
+    // Returns when no change is under way, or at the deadline.
+    task<void> await_change(boot_time deadline);
 
     // `in_effect`: the value that sessions see.
     task<bool> is_own_list(std::string in_effect, duration limit);
@@ -31,6 +34,8 @@ public:
 
 private:
     struct rule_change;
+
+    std::shared_ptr<rule_change> begin_change(boot_time deadline);
 
     // The entry for a rule in postgresql.auto.conf; nothing: no entry.
     task<result<std::optional<std::string>>> entry_for(commit_rule rule, std::string setting,
@@ -49,6 +54,7 @@ private:
     process_life defined_in_{};
     std::string owners_list_{};  // a list in repld's form from a file of the owner's
     bool lists_noted_ = false;
+    std::weak_ptr<rule_change> change_{};  // the latest one, while it is under way
 };
 
 }  // namespace repld::postgres
