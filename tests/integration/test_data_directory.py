@@ -131,6 +131,19 @@ def test_the_group_can_read_every_file(trio):
     assert not closed, "\n".join(closed)
 
 
+def test_repld_runs_restore_command_with_the_servers_umask(trio):
+    primary, _ = roles(trio)
+    noted = f"{primary.dir}/umasks"
+    primary.sql("alter system set restore_command = %s", [f"umask >> {noted}; cp {trio.dir}/archive/%f %p"])
+    primary.sql("select pg_reload_conf()")
+    primary.sql("select pg_logical_emit_message(true, 'lab', '')")
+    primary.switch_wal()
+    masks = wait_for(lambda: set(pathlib.Path(noted).read_text(encoding="ascii").split()), 90, "repld tries the new command")
+    primary.sql("alter system reset restore_command")
+    primary.sql("select pg_reload_conf()")
+    assert masks == {"0027"}
+
+
 def test_a_data_directory_with_a_trailing_slash_is_moved_aside(trio):
     _, standby = roles(trio)
     inode = os.stat(standby.data).st_ino

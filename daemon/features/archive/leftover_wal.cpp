@@ -1,15 +1,14 @@
 #include "features/archive/leftover_wal.hpp"
 
 #include <spdlog/fmt/fmt.h>
-#include <sys/stat.h>
 
 #include <algorithm>
 #include <filesystem>
 #include <optional>
 
 #include "async/delay.hpp"
+#include "postgres/archive/archive_fetch.hpp"
 #include "postgres/archive/archive_status.hpp"
-#include "postgres/format/data_mode.hpp"
 #include "postgres/format/wal_file.hpp"
 #include "postgres/server/control/wal_salvage.hpp"
 #include "postgres/server/server_files.hpp"
@@ -298,24 +297,20 @@ task<bool> leftover_wal::skip_if_filled(std::string name) {
 
 task<archive_answer> leftover_wal::archive_one(std::string name) {
     const fs::path data = server_.settings().data_directory;
-    // The permissions that PostgreSQL's own archiver would allow; 0: the file is gone.
-    std::function<result<mode_t>()> look = [data, name] {
+    std::function<result<bool>()> look = [data, name] {
         std::error_code failed;
-        const bool there = fs::exists(data / "pg_wal" / name, failed) || failed;
-        return result<mode_t>(there ? postgres::file_mode_in(data) : 0);
+        return result<bool>(fs::exists(data / "pg_wal" / name, failed) || failed);
     };
-    const auto mode = co_await server_.read_disk(std::move(look), archive_look_limit);
-    if (!mode) co_return archive_answer::not_asked;
-    if (*mode != 0) {
+    const auto there = co_await server_.read_disk(std::move(look), archive_look_limit);
+    if (!there) co_return archive_answer::not_asked;
+    if (*there) {
         const fs::path file = data / "pg_wal" / name;
         const auto cut_off = co_await server_.read_disk(
             async::job(&archive_attempts::begin, archiver_.attempts, file), archive_look_limit);
         if (!cut_off) co_return archive_answer::not_asked;
-        process::command what =
-            process::shell_command(((*mode & S_IRGRP) != 0 ? "umask 027; " : "") +
-                                   postgres::archive_command_for(archiver_.facts().command, name));
-        what.working_dir = data;
-        what.extra_env = co_await server_.command_environment();
+        process::command what = co_await postgres::server_command(
+            server_, postgres::archive_command_for(archiver_.facts().command, name),
+            archive_look_limit);
         const auto outcome = co_await process::run_command(std::move(what), archive_command_limit);
         const bool taken = outcome && outcome->succeeded();
         const bool ended = !outcome || ended_by_itself(*outcome);

@@ -1,28 +1,30 @@
 #include "postgres/archive/archive_fetch.hpp"
 
+#include <sys/stat.h>
+
+#include <functional>
 #include <utility>
 
 #include "core/assert.hpp"
 #include "postgres/archive/archive_order.hpp"
+#include "postgres/format/data_mode.hpp"
 #include "postgres/gate/gate_setting.hpp"
 #include "postgres/server/server.hpp"
 
 namespace repld::postgres {
 namespace {
 
-process::command fetch_command(const std::string& restore_command,
-                               const std::filesystem::path& data_directory, const std::string& name,
-                               const std::filesystem::path& to) {
+std::string fetch_line(const std::string& restore_command, const std::string& name,
+                       const std::filesystem::path& to) {
     REPLD_ASSERT(to.is_relative());
-    process::command what =
-        process::shell_command(restore_command_for(restore_command, name, to.string()));
-    what.working_dir = data_directory;
-    // No prefetching: it would download segments for nothing, and clear the queue that recovery
-    // uses.
-    what.extra_env = {{"WALG_DOWNLOAD_CONCURRENCY", "1"}};
+    return restore_command_for(restore_command, name, to.string());
+}
+
+// Prefetching would download segments for nothing, and clear the queue that recovery uses.
+process::command without_prefetching(process::command what, const std::string& restore_command) {
+    what.extra_env["WALG_DOWNLOAD_CONCURRENCY"] = "1";
     // pgBackRest rejects this option in synchronous mode.
-    if (restore_command.find("--spool-path") == std::string::npos)
-        what.extra_env["PGBACKREST_ARCHIVE_ASYNC"] = "n";
+    if (!restore_command.contains("--spool-path")) what.extra_env["PGBACKREST_ARCHIVE_ASYNC"] = "n";
     return what;
 }
 
@@ -32,6 +34,17 @@ std::optional<bool> has_fetched(const result<process::command_outcome>& outcome)
 }
 
 }  // namespace
+
+task<process::command> server_command(local_server& server, std::string line, duration limit) {
+    const std::filesystem::path data = server.settings().data_directory;
+    std::function<result<mode_t>()> look = [data] { return result<mode_t>(file_mode_in(data)); };
+    const auto mode = co_await server.read_disk(std::move(look), limit);
+    if ((mode.value_or(0) & S_IRGRP) != 0) line.insert(0, "umask 027; ");
+    process::command what = process::shell_command(std::move(line));
+    what.working_dir = data;
+    what.extra_env = co_await server.command_environment();
+    co_return what;
+}
 
 std::string restore_command_for(std::string_view command, const std::string& name,
                                 const std::string& to) {
@@ -44,9 +57,8 @@ task<result<process::command_outcome>> run_restore_command(local_server& server,
                                                            std::filesystem::path to,
                                                            duration limit) {
     process::command what =
-        fetch_command(restore_command, server.settings().data_directory, name, to);
-    auto environment = co_await server.command_environment();
-    what.extra_env.merge(environment);
+        co_await server_command(server, fetch_line(restore_command, name, to), limit);
+    what = without_prefetching(std::move(what), restore_command);
     co_return co_await process::run_command(std::move(what), limit);
 }
 
@@ -61,7 +73,9 @@ task<std::optional<bool>> fetch_archived(local_server& server, std::string resto
 task<std::optional<bool>> fetch_archived(std::string restore_command,
                                          std::filesystem::path data_directory, std::string name,
                                          std::filesystem::path to, duration limit) {
-    process::command what = fetch_command(restore_command, data_directory, name, to);
+    process::command what = without_prefetching(
+        process::shell_command(fetch_line(restore_command, name, to)), restore_command);
+    what.working_dir = std::move(data_directory);
     const auto outcome = co_await process::run_command(std::move(what), limit);
     co_return has_fetched(outcome);
 }

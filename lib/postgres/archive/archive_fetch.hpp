@@ -14,12 +14,17 @@ namespace repld::postgres {
 
 class local_server;
 
+// A shell command as the server would run it: in its data directory, with its environment and its
+// umask. `limit` is for reading the directory's mode.
+[[nodiscard]] task<process::command> server_command(local_server& server, std::string line,
+                                                    duration limit);
+
 // restore_command for one file.
 [[nodiscard]] std::string restore_command_for(std::string_view command, const std::string& name,
                                               const std::string& to);
 
-// Copies the archive's file `name` to `to`, as the server would: in its environment and its data
-// directory. Precondition: `to` is relative, since commands put the data directory in front of it.
+// Copies the archive's file `name` to `to`, by a server_command().
+// Precondition: `to` is relative, since commands put the data directory in front of it.
 [[nodiscard]] task<result<process::command_outcome>> run_restore_command(
     local_server& server, std::string restore_command, std::string name, std::filesystem::path to,
     duration limit);
