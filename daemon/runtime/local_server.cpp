@@ -1,5 +1,7 @@
 // The PostgreSQL of this node: what its parts may ask the node, and which programs and files it
 // has.
+#include <algorithm>
+
 #include "api/failover.hpp"
 #include "api/upgrade.hpp"
 #include "local_node.hpp"
@@ -55,6 +57,15 @@ server_host_context local_node::server_context(const node_hooks& hooks) {
                             &api::upgrade_seed_response::base64);
     };
     context.is_linked = [this](node_id id) { return peers_->is_linked(id); };
+    context.reached_by_others = [this](timeline_id timeline) {
+        lsn furthest;
+        for (const member& m : state()->members) {
+            const node_status* const status = board.find(m.id);
+            if (status != nullptr && m.id != config.node.id && status->timeline == timeline)
+                furthest = std::max({furthest, status->receive, status->replay});
+        }
+        return furthest;
+    };
     context.hold_clients = hooks.hold_clients;
     context.prepare_promotion = hooks.prepare_promotion;
     context.enter_version = [this]() -> task<result<void>> {

@@ -30,6 +30,8 @@ struct server_host_context {
     // R40: from the leader's daemon.
     postgres::seed_source upgrade_seed{};
     std::function<bool(node_id)> is_linked{};
+    // The furthest WAL that another member has reported on that timeline.
+    std::function<lsn(timeline_id)> reached_by_others{};
     // Sets the fields of the observation that only features know.
     std::function<void(server_observation&)> add_feature_facts{};
     // May restart the standby to load replication slots.

@@ -137,11 +137,13 @@ task<postgres::observation> server_host::look() {
         else
             unlogged_.see_running(seen.postmaster);
         // R58: the leader would start it as it is, but in a pause its data may have been exchanged.
+        // Only the standbys know what it wrote after the last observation.
         if (seen.core.keeps_unlogged && context_.cluster.leads()) {
             const auto end = co_await shutdown_position();
             const std::optional<last_written>& written = context_.cluster.durable().written;
             if (end &&
-                (end->timeline != context_.last_timeline() || (written && written->end > *end)))
+                (end->timeline != context_.last_timeline() || (written && written->end > *end) ||
+                 context_.reached_by_others(end->timeline) > end->end))
                 seen.core.keeps_unlogged = false;
         }
         for (const auto& wait : seen.cancelled_waits) context_.events.record(cancelled(wait));

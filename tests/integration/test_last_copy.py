@@ -1,12 +1,14 @@
 """The paused primary comes back with older data on its own timeline. No standby streams over its WAL, and the pause does not end on it (R26, R34)."""
+import signal
+
 import pytest
 
 from conftest import PATIENT
 from lab.lab import holds_for, wait_for
 
 
-def pause_with_older_copy(lab, *statements, **settings):
-    """The copy lacks the row 2, and less than a page of WAL."""
+def pause_with_older_copy(lab, *statements, unseen=False, **settings):
+    """The copy lacks the row 2, and less than a page of WAL. `unseen`: the primary's daemon is frozen before the server starts again."""
     lab.build(data=2, settings_={**PATIENT, **settings})
     primary, standby = lab.data_hosts()
     for statement in ("create table kept as select 1 as n", *statements):
@@ -14,6 +16,8 @@ def pause_with_older_copy(lab, *statements, **settings):
     primary.replctl("cluster", "pause")
     primary.stop_server()
     primary.run("cp", "-a", "pgdata", "older")
+    if unseen:
+        primary.daemon.send_signal(signal.SIGSTOP)
     primary.start_server()
     wait_for(lambda: lab.streaming(standby, primary), 30, "the standby streams from the restarted primary")
     return primary, standby
@@ -119,13 +123,16 @@ def test_a_fenced_copy_stays_down_and_resume_names_the_way_out(new_lab, has_newe
     assert lab.wait_healthy(60) is standby
 
 
-def test_an_older_copy_is_not_started_for_its_unlogged_rows(new_lab):
-    """R58 restarts a primary that was shut down cleanly, and so was the copy."""
+@pytest.mark.parametrize("unseen", [False, True])
+def test_an_older_copy_is_not_started_for_its_unlogged_rows(new_lab, unseen):
+    """R58 restarts a primary that was shut down cleanly, and so was the copy. Only the standby knows of a run between two observations."""
     lab = new_lab()
-    primary, standby = pause_with_older_copy(lab, "create unlogged table cache as select 1 as n")
+    primary, standby = pause_with_older_copy(lab, "create unlogged table cache as select 1 as n", unseen=unseen)
     commit(primary, standby)
     primary.stop_server()
     primary.run("sh", "-c", "mv pgdata newer && mv older pgdata")
+    primary.daemon.send_signal(signal.SIGCONT)
+    wait_for(lambda: lab.glance(primary)["quorum"]["has_quorum"], 30, "the primary's daemon has a majority")
     primary.replctl("cluster", "resume")
     wait_for(lambda: lab.primaries() == [standby], 60, "the standby is promoted")
     assert standby.value("select max(n) from kept") == 2
