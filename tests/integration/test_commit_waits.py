@@ -27,7 +27,8 @@ def write_megabytes(primary, count):
 
 
 def sync_states(primary):
-    return [state for state, in primary.sql("select sync_state from pg_stat_replication")]
+    """repld's own login checks appear briefly as walsenders that never start to send."""
+    return [state for state, in primary.sql("select sync_state from pg_stat_replication where state <> 'startup'")]
 
 
 def test_a_standby_with_a_backlog_is_admitted_once_it_has_caught_up(new_lab):

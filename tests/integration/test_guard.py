@@ -53,7 +53,7 @@ def test_an_orderly_stop_loses_no_commit(new_lab):
     old = lab.primary()
     with lab.writers() as record:
         wait_writes(record, old)
-        postmaster, sender = old.postmaster(), old.value("select pid from pg_stat_replication")
+        postmaster, sender = old.postmaster(), old.value("select pid from pg_stat_replication where state <> 'startup'")
         assert old.stop_daemon() == 0
         os.kill(sender, signal.SIGSTOP)
         wait_writes(record, old, 5)

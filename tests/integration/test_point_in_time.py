@@ -36,7 +36,7 @@ def test_a_dropped_table_is_fetched_beside_a_busy_cluster(archived):
         refused = side_query(standby, shown, "insert into later values (1)", check=False)
         assert refused.code != 0 and "read-only" in refused.err, refused
         assert side_query(standby, shown, "select count(*) from pg_stat_replication").out == "0\n"
-        assert primary.sql("select application_name from pg_stat_replication") == [("n2",)]
+        assert primary.sql("select application_name from pg_stat_replication where state <> 'startup'") == [("n2",)]
         assert not side_query(standby, shown, "show listen_addresses").out.strip()
         assert side_query(standby, shown, "show archive_mode").out == "off\n"
         nodes = archived.show(primary)["nodes"]
