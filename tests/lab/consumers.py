@@ -58,10 +58,11 @@ def wait_for_copies(host, *states, limit=90):
 
 
 def consume_until(host, slot, *states, limit=90):
-    """Reads the slot whenever a copy waits for that, as a new one does from PostgreSQL 16 on. Returns the states of the copies."""
+    """Reads the slot whenever a copy waits for that, as a new one does from PostgreSQL 16 on. Returns the states of the copies.
+    Feedback never lowers the primary's catalog_xmin, so a copy that begins with a lower one has to advance as well."""
     def settled():
         seen = set(copies(host).values())
-        if "waiting_for_consumer" in seen and version_of(host.lab.bin_dir) >= 16:
+        if seen & {"waiting_for_consumer", "waiting_for_feedback"} and version_of(host.lab.bin_dir) >= 16:
             host.sql("select pg_logical_slot_get_changes(slot_name, null, null) from pg_replication_slots where slot_name = %s", (slot,))
         if not seen or seen - set(states):
             raise RuntimeError(seen)
