@@ -176,7 +176,8 @@ def test_upgrade_of_a_busy_subscriber(cluster):
             enough.set()
     assert "extensions that should be updated" in done.err, done
     assert "pg_stat_statements" in read(re.search(r"\S+/update_extensions.sql", done.err)[0])
-    assert cluster.serves(17) is primary and "reusing the existing data files" in cluster.standby.log_text()
+    assert cluster.serves(17) is primary
+    assert "reusing the existing data files" in cluster.standby.log_text(), cluster.lab.diagnosis()
     wait_for(lambda: tuple(applied()) == (published.result(),) * 2, 60, "every row is applied once")
     assert dict(primary.sql("select subname::text, subenabled from pg_subscription")) == {"feed": True, "idle": False}
     assert primary.value("select pg_replication_origin_progress('tool', false)::text") == "5/7"
