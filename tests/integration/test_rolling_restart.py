@@ -4,6 +4,8 @@ import contextlib
 import os
 import signal
 
+import pytest
+
 import hints
 from conftest import PATIENT
 from lab.lab import wait_for
@@ -100,6 +102,7 @@ def test_it_excludes_other_operations_and_can_be_aborted(trio):
     assert [name for name, time in start_times(trio).items() if time != before[name]] == [first.name]
 
 
+@pytest.mark.usefixtures("default_timings")
 def test_it_continues_after_a_crash_of_the_daemon(trio):
     primary = trio.primary()
     before = start_times(trio)

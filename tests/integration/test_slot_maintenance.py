@@ -287,8 +287,9 @@ def test_a_rejoin_that_connects_but_receives_no_wal_is_no_success(trio):
 
 
 def test_slots_are_judged_when_a_former_primary_takes_over_from_its_successor(new_lab):
-    """The successor has never reported to it, and the consumer may have read on there."""
-    lab = new_lab().build(data=3, witness=False, settings_=PATIENT, options={"postgres": {"wal_level": "logical"}})
+    """The successor has never reported to it, and the consumer may have read on there. In synchronous mode the successor soon removes it
+    from the set, and it could not be elected."""
+    lab = new_lab().build(data=3, witness=False, settings_={**PATIENT, "synchronous": "0"}, options={"postgres": {"wal_level": "logical"}})
     first, second, third = lab.data_hosts()
     first.replctl("node", "set", third.node_name, "priority=0")
     first.sql("select pg_create_logical_replication_slot('cdc', 'pgoutput')")
