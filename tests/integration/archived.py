@@ -194,6 +194,14 @@ def history_is_archived(lab):
     wait_for(lambda: unarchived_history(lab) == 0, 60, "all history files are archived")
 
 
+def backlog_is_settled(primary):
+    """An earlier change of primary can leave a file that the archive already has, and rejects. A switchover is refused until repld
+    has settled that, for which it needs a working restore_command."""
+    def waiting():
+        return [*pathlib.Path(primary.dir).glob("state/taken-from-archiver/*"), *pathlib.Path(primary.data).glob("pg_wal/archive_status/*.ready")]
+    wait_for(lambda: not waiting() and not unarchived_history(primary.lab), 120, "no file waits for the archiver")
+
+
 def switch_over(lab, to):
     lab.primary().replctl("standby", "switchover", "--to", to.name, limit=90)
     lab.wait_healthy(60)

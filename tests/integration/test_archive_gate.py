@@ -86,6 +86,8 @@ def test_no_failover_depends_on_the_archive(trio, behave, behaviour, event, mode
     trio.set_synchronous(MODES[mode])
     Archive(trio).add_row()
     old = trio.primary()
+    if event is switchover:
+        archived.backlog_is_settled(old)
     term, timeline = trio.show(old)["term"], archived.timeline_of(old)
     old.sql("insert into padding select md5(n::text) from generate_series(1, 3000) n")
     rows = old.value("select count(*) from padding")

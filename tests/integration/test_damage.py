@@ -219,6 +219,7 @@ def test_a_quiet_cluster_has_no_damage(new_lab, synchronous, tool):
         old.sql("insert into kept values (%s)", [number], deadline=30)
         lab.wait_replicated(old)
         if how == "switchover":
+            archived.backlog_is_settled(old)
             new.replctl("standby", "switchover", limit=90)
         else:
             wait_for(lambda old=old: old.replctl("cluster", "whatif", "--lose", old.name, form="json", check=False)
