@@ -304,14 +304,15 @@ task<archive_answer> leftover_wal::archive_one(std::string name) {
     const auto there = co_await server_.read_disk(std::move(look), archive_look_limit);
     if (!there) co_return archive_answer::not_asked;
     if (*there) {
+        auto what = co_await postgres::server_command(
+            server_, postgres::archive_command_for(archiver_.facts().command, name),
+            archive_look_limit);
+        if (!what) co_return archive_answer::not_asked;
         const fs::path file = data / "pg_wal" / name;
         const auto cut_off = co_await server_.read_disk(
             async::job(&archive_attempts::begin, archiver_.attempts, file), archive_look_limit);
         if (!cut_off) co_return archive_answer::not_asked;
-        process::command what = co_await postgres::server_command(
-            server_, postgres::archive_command_for(archiver_.facts().command, name),
-            archive_look_limit);
-        const auto outcome = co_await process::run_command(std::move(what), archive_command_limit);
+        const auto outcome = co_await process::run_command(std::move(*what), archive_command_limit);
         const bool taken = outcome && outcome->succeeded();
         const bool ended = !outcome || ended_by_itself(*outcome);
         const bool clear = taken || (ended && !*cut_off);

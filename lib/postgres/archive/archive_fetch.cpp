@@ -2,10 +2,12 @@
 
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <functional>
 #include <utility>
 
 #include "core/assert.hpp"
+#include "platform/boottime.hpp"
 #include "postgres/archive/archive_order.hpp"
 #include "postgres/format/data_mode.hpp"
 #include "postgres/gate/gate_setting.hpp"
@@ -35,11 +37,13 @@ std::optional<bool> has_fetched(const result<process::command_outcome>& outcome)
 
 }  // namespace
 
-task<process::command> server_command(local_server& server, std::string line, duration limit) {
+task<result<process::command>> server_command(local_server& server, std::string line,
+                                              duration limit) {
     const std::filesystem::path data = server.settings().data_directory;
     std::function<result<mode_t>()> look = [data] { return result<mode_t>(file_mode_in(data)); };
     const auto mode = co_await server.read_disk(std::move(look), limit);
-    if ((mode.value_or(0) & S_IRGRP) != 0) line.insert(0, "umask 027; ");
+    if (!mode) co_return mode.error();
+    if ((*mode & S_IRGRP) != 0) line.insert(0, "umask 027; ");
     process::command what = process::shell_command(std::move(line));
     what.working_dir = data;
     what.extra_env = co_await server.command_environment();
@@ -56,10 +60,12 @@ task<result<process::command_outcome>> run_restore_command(local_server& server,
                                                            std::string name,
                                                            std::filesystem::path to,
                                                            duration limit) {
-    process::command what =
-        co_await server_command(server, fetch_line(restore_command, name, to), limit);
-    what = without_prefetching(std::move(what), restore_command);
-    co_return co_await process::run_command(std::move(what), limit);
+    const boot_time deadline = platform::boot_now() + limit;
+    auto prepared = co_await server_command(server, fetch_line(restore_command, name, to), limit);
+    if (!prepared) co_return prepared.error();
+    process::command what = without_prefetching(std::move(*prepared), restore_command);
+    const duration left = std::max(deadline - platform::boot_now(), duration(1));
+    co_return co_await process::run_command(std::move(what), left);
 }
 
 task<std::optional<bool>> fetch_archived(local_server& server, std::string restore_command,

@@ -15,9 +15,9 @@ namespace repld::postgres {
 class local_server;
 
 // A shell command as the server would run it: in its data directory, with its environment and its
-// umask. `limit` is for reading the directory's mode.
-[[nodiscard]] task<process::command> server_command(local_server& server, std::string line,
-                                                    duration limit);
+// umask. Errors: the directory's mode could not be read within `limit`.
+[[nodiscard]] task<result<process::command>> server_command(local_server& server, std::string line,
+                                                            duration limit);
 
 // restore_command for one file.
 [[nodiscard]] std::string restore_command_for(std::string_view command, const std::string& name,
