@@ -11,7 +11,7 @@ set(on_installed major_upgrade major_upgrade_clusters major_upgrade_links major_
 # The longest entries begin first.
 set(long extended.verdicts extended.intended extended.archive_gaps extended.latency extended.logical_slots extended.slot_safety extended.repair
     extended.major_upgrade extended.stuck_starts extended.membership extended.lost extended.clone extended.lost_oracles extended.surroundings
-    extended.archive_gate)
+    extended.archive_gate extended.point_in_time extended.archive_repair extended.whatif extended.dissolve extended.monitoring)
 # Tests in which a few 100 ms decide: they have the machine for themselves.
 set(alone test_operations.py::test_hooks test_synchronous.py::test_a_blink_of_the_network_fails_no_commit
           test_restart.py::test_standby_restarted_by_a_person test_salvage.py::test_a_host_that_does_not_answer_holds_up_nobody_for_long)
