@@ -233,6 +233,22 @@ def test_a_member_from_a_snapshot_gets_the_key_with_a_token(build):
     lab.wait_healthy(60)
 
 
+def test_a_node_that_leaves_right_after_its_start_releases_its_server(new_lab):
+    """R9 keeps it from voting for the new leader, and the rotation then ends its links."""
+    lab = new_lab().build(settings_={**PATIENT, "lease_duration": "30s"}, options=WITH_PASSWORD)
+    n1, n2, n3, w = lab.hosts.values()
+    n3.stop_daemon()
+    n3.stop_server()
+    n2.replctl("standby", "switchover", "--force")
+    lab.wait_healthy(60, members=[n1, n2, w])
+    lab.start_daemon(n3)
+    wait_for(lambda: lab.streaming(n3, n2), 20, "n3 follows the new primary")
+    n3.replctl("node", "leave")
+    assert not pathlib.Path(n3.data, "repld.member").exists()
+    assert n3.value("select pg_promote()", deadline=60)
+    holds_for(3, lambda: lab.primaries([n3]), "its owner can use the server")
+
+
 def test_a_paused_primary_that_was_removed_stops(build):
     """R11. In a pause no lease ends its writes; only the notice does."""
     lab = build()

@@ -471,10 +471,20 @@ bool voter::is_learner_of(const ballot& under) const {
 // R9: while it may not vote, it follows a leader that has won without it. The floor keeps earlier
 // leaders out, as a promise would (R18), but grants nothing.
 void voter::learn(const envelope& from, const accept& m) {
-    if (!waits_after_start() || config_.role != node_role::data || !m.report.writable ||
-        (!m.report.committed && in_force(rule::learns_committed_only)) || !durable_.accepted ||
-        durable_.era() != m.value.era() ||
+    if (!durable_.accepted || durable_.era() != m.value.era() ||
         accepted_value{m.under, m.value}.older_than(*durable_.accepted))
+        return;
+    // The value that drops this node reaches it only as a proposal. By then it is no voter and not
+    // in S, so it takes that value whatever keeps it from promising.
+    if (m.value.find(config_.id) == nullptr) {
+        if (durable_.has_left() || m.under <= durable_.promise.to || m.under < durable_.floor ||
+            standing_.leads() || standing_.stands() || !out_.disk_ok())
+            return;
+        out_.change().floor = m.under;
+        return accept_value(m);
+    }
+    if (!waits_after_start() || config_.role != node_role::data || !m.report.writable ||
+        (!m.report.committed && in_force(rule::learns_committed_only)))
         return;
     if (!is_learner_of(m.under)) {
         const bool is_detached = !refuse_server() && !postgres_.must_freeze(from.from) &&

@@ -126,6 +126,17 @@ TEST_CASE(
     CHECK_FALSE(n.last<grant_answer>(1)->granted);
 }
 
+TEST_CASE("R9: a node that cannot promise learns of its removal, and grants nothing") {
+    lone_node n = restarted_standby();
+    auto removal = from_primary(4, 3);
+    removal.report.committed = false;
+    std::erase_if(removal.value.members, [](const member& each) { return each.id == 2; });
+    removal.value.voters.erase(2);
+    n.receive(4, removal);
+    CHECK(n.daemon.durable().has_left());
+    CHECK_FALSE(n.last<grant_answer>(4)->granted);
+}
+
 TEST_CASE("R9: a former primary begins its rewind during the wait, and votes in the middle of it") {
     script w({.data = 3});
     w.create_and_join_all();
