@@ -6,6 +6,7 @@
 #include "node/limits.hpp"
 #include "platform/boottime.hpp"
 #include "postgres/rewind/replayed_wal.hpp"
+#include "postgres/server/control/wal_salvage.hpp"
 #include "server/inspect/reach.hpp"
 #include "server/paused_wal.hpp"
 #include "server/unreplayed_wal.hpp"
@@ -16,6 +17,13 @@ namespace {
 // Synchronous commits on the restarted primary may be waiting for this standby.
 constexpr duration match_interval = std::chrono::milliseconds(500);
 constexpr duration match_limit = std::chrono::seconds(5);
+
+result<postgres::wal_fingerprint> last_stored_record(const std::filesystem::path& data,
+                                                     const wal_position& replayed) {
+    const auto end = postgres::find_stored_wal(data, replayed);
+    if (!end) return end.error();
+    return postgres::last_record_up_to(data, *end);
+}
 
 }  // namespace
 
@@ -57,13 +65,19 @@ void paused_upstream::describe(postgres::observation& seen) {
         primary_has_stopped_ = is_detached_ = false;
     }
     if (primary_has_stopped_) seen.core.paused_primary = wal_match::awaited;
+    const bool may_testify = follows_paused_primary() && seen.core.strayed == 0;
+    if (!may_testify) last_record_.reset();
+    if (!may_testify || (seen.postmaster != 0 && seen.postmaster != streamed_))
+        replayed_.reset();
+    else if (seen.core.state == server_state::standby)
+        replayed_ = wal_position{seen.timeline, seen.replay};
+    seen.last_record = last_record_;
     if (!concerns(seen)) {
         // A standby that does not answer for a moment is judged by its walreceiver afterwards.
         if (seen.core.state == server_state::unknown) return;
         const bool streams = context_.cluster.is_member() && streams_from_primary(seen);
         matched_ = streams ? seen.postmaster : 0;
         walreceiver_ = streams ? seen.walreceiver : 0;
-        replayed_.reset();
         why_not_.clear();
         return;
     }
@@ -75,7 +89,6 @@ void paused_upstream::describe(postgres::observation& seen) {
     walreceiver_ = matches && streams ? seen.walreceiver : 0;
     seen.core.paused_primary = matches ? wal_match::found : wal_match::awaited;
     if (!matches && !seen.core.streaming && seen.core.reason.empty()) seen.core.reason = why_not_;
-    if (streamed_ == seen.postmaster && seen.core.strayed == 0) seen.last_record = replayed_;
 }
 
 task<result<void>> paused_upstream::find_match(postgres::observation seen) {
@@ -94,6 +107,17 @@ task<result<void>> paused_upstream::find_match(postgres::observation seen) {
     if (!same) co_return same.error();
     if (!*same) co_return error{errc::refused, "the primary lacks this server's last WAL record"};
     co_return result<void>();
+}
+
+// Only once, because an operator may exchange the data afterwards.
+task<void> paused_upstream::read_stopped() {
+    const auto replayed = std::exchange(replayed_, std::nullopt);
+    if (!replayed) co_return;
+    auto find = async::job(last_stored_record, server_.settings().data_directory, *replayed);
+    const auto record = co_await server_.read_disk(std::move(find), match_limit);
+    if (!record || last_.core.state != server_state::stopped) co_return;
+    last_record_ = *record;
+    observe_();
 }
 
 // Not earlier than necessary, because an operator may be working in the data directory.
@@ -116,15 +140,19 @@ task<void> paused_upstream::detach_stopped() {
 
 task<void> paused_upstream::compare() {
     if (!is_due()) co_return;
-    if (last_.core.state == server_state::stopped) co_return co_await detach_stopped();
+    if (last_.core.state == server_state::stopped) {
+        co_await read_stopped();
+        if (is_due() && last_.core.state == server_state::stopped) co_await detach_stopped();
+        co_return;
+    }
     const postgres::observation seen = last_;
     // Recovery does not continue into another history, even if that has reached pg_wal.
-    const wal_position replayed{seen.timeline, seen.replay};
-    if (!seen.core.streaming && (!replayed_ || replayed_->end != replayed.end)) {
+    const auto replayed = replayed_;
+    if (replayed && !seen.core.streaming && (!last_record_ || last_record_->end != replayed->end)) {
         auto find =
-            async::job(postgres::last_record_up_to, server_.settings().data_directory, replayed);
+            async::job(postgres::last_record_up_to, server_.settings().data_directory, *replayed);
         const auto record = co_await server_.read_disk(std::move(find), look_limit);
-        if (record && record->end == replayed.end) replayed_ = *record;
+        if (record && record->end == replayed->end) last_record_ = *record;
     }
     const auto match = co_await find_match(seen);
     not_before_ = platform::boot_now() + match_interval;

@@ -30,6 +30,7 @@ private:
     [[nodiscard]] bool streams_from_primary(const postgres::observation& seen) const;
     [[nodiscard]] bool is_due() const;
     task<void> compare();
+    task<void> read_stopped();
     task<void> detach_stopped();
     task<result<void>> find_match(postgres::observation seen);
 
@@ -42,7 +43,10 @@ private:
     pid_t walreceiver_ = 0;  // that has streamed from the primary since the match
     pid_t streamed_ = 0;     // the last postmaster that was seen streaming
     std::string why_not_{};
-    std::optional<postgres::wal_fingerprint> replayed_{};
+    // The last record that is known to have come from the primary. It outlasts a restart.
+    std::optional<postgres::wal_fingerprint> last_record_{};
+    // The replay position of `streamed_`, until its WAL has been read or another postmaster runs.
+    std::optional<wal_position> replayed_{};
     boot_time not_before_{};
 
     // While this server is stopped. A start by hand would stream from the configured upstream.

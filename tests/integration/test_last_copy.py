@@ -61,15 +61,17 @@ def test_the_failover_after_a_refused_copy_has_every_row(new_lab, synchronous, o
     assert primary.server_log_text().count("starting PostgreSQL") == starts
 
 
-def test_a_standby_that_was_stopped_first_is_not_overwritten(new_lab):
-    """Only the primary's daemon knows the last record. Afterwards the newer data is put back."""
+@pytest.mark.parametrize("unseen", [False, True])
+def test_a_standby_that_was_stopped_first_is_not_overwritten(new_lab, unseen):
+    """If the primary's daemon has missed the last record, the standby's has it. Afterwards the newer data is put back."""
     lab = new_lab()
-    primary, standby = pause_with_older_copy(lab)
+    primary, standby = pause_with_older_copy(lab, unseen=unseen)
     commit(primary, standby)
     standby.stop_server()
     primary.stop_server()
     wait_for(lambda: "primary_conninfo = ''" in standby.run("cat", "pgdata/postgresql.auto.conf").out, 30, "it is detached")
     start_older_copy(primary)
+    primary.daemon.send_signal(signal.SIGCONT)
     standby.start_server()
     refuses_to_resume(lab, primary, standby)
     primary.stop_server()
@@ -89,8 +91,11 @@ def test_without_the_primarys_daemon_the_standby_tells_the_copies_apart(new_lab)
     primary.start_server()
     commit(primary, standby)
     primary.stop_server()
+    streams = standby.server_log_text().count("started streaming")
     start_older_copy(primary)
-    holds_for(6, lambda: is_detached(standby), "it does not stream from the copy")
+    wait_for(lambda: is_detached(standby), 30, "the standby is detached again")
+    holds_for(6, lambda: is_detached(standby), "it stays detached")
+    assert standby.server_log_text().count("started streaming") == streams
     lab.start_daemon(primary)
     wait_for(lambda: not primary.postmaster() or primary.replctl("cluster", "resume", check=False).code == 2, 30, "the copy is refused")
     assert "outdated" in primary.run("cat", "pgdata/repld.member").out and standby.value("select max(n) from kept") == 2
