@@ -3,6 +3,7 @@
 The expected output is in incidents/. With REPLD_REWRITE=1 the tests write it; read the diff as a DBA would.
 """
 import contextlib
+import json
 import os
 import pathlib
 import re
@@ -41,6 +42,12 @@ def shelf():
     standing.drop()
 
 
+def knows_what_is_archived(standby, primary):
+    """Without a restore_command, the primary's last report is the only evidence after a failover."""
+    ledger = json.loads(pathlib.Path(standby.dir, "state", "archive.json").read_bytes())["ledger"]
+    return ledger["waiting"]["begin"] == int(primary.value("select pg_walfile_name(pg_current_wal_lsn() + 1)")[-8:], 16)
+
+
 @pytest.fixture
 def lab(shelf, request):
     """The primary n1, its standby n2 and the witness w, without a warning."""
@@ -52,6 +59,7 @@ def lab(shelf, request):
         wait_for(lambda: cluster["n1"].replctl("standby", "switchover", check=False).code == 0, 60, "n1 is the primary again")
         cluster.wait_healthy(60)
     wait_for(lambda: not any(cluster.glance(host)["warnings"] for host in cluster.hosts.values()), 40, "no warning is left")
+    wait_for(lambda: knows_what_is_archived(cluster["n2"], cluster["n1"]), 40, "the standby has the archiver's last report")
     return cluster
 
 
