@@ -6,5 +6,7 @@ add_test(NAME tidy.self COMMAND ${python} -m unittest discover -s ${CMAKE_CURREN
 add_test(NAME tidy.clang COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/clang_tidy.py --build ${PROJECT_BINARY_DIR} --jobs 2)
 add_test(NAME tidy.alerts COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/alerts.py ${PROJECT_SOURCE_DIR})
 set_tests_properties(tidy.rules tidy.format tidy.self tidy.clang tidy.alerts PROPERTIES LABELS tidy TIMEOUT 300 SKIP_RETURN_CODE 77)
+# It computes without a pause, as unit.core does.
+set_tests_properties(tidy.rules PROPERTIES PROCESSORS 2)
 # Longer than its own limit, at which it lists the files that are left.
 set_tests_properties(tidy.clang PROPERTIES TIMEOUT 1920)

@@ -72,4 +72,5 @@ add_executable(unit_core
 target_link_libraries(unit_core PRIVATE repld_sim_engine repld_core_switches repld_catch repld_options)
 target_precompile_headers(unit_core PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/../catch.hpp)
 add_test(NAME unit.core COMMAND unit_core)
-set_tests_properties(unit.core PROPERTIES LABELS unit TIMEOUT ${unit_timeout})
+# It computes without a pause, and would get a fraction of a core among six labs.
+set_tests_properties(unit.core PROPERTIES LABELS unit TIMEOUT ${unit_timeout} PROCESSORS 2)
