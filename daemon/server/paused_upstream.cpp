@@ -1,12 +1,13 @@
 #include "server/paused_upstream.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "async/disk_worker.hpp"
 #include "node/limits.hpp"
 #include "platform/boottime.hpp"
+#include "postgres/format/controldata.hpp"
 #include "postgres/rewind/replayed_wal.hpp"
-#include "postgres/server/control/wal_salvage.hpp"
 #include "server/inspect/reach.hpp"
 #include "server/paused_wal.hpp"
 #include "server/unreplayed_wal.hpp"
@@ -17,13 +18,6 @@ namespace {
 // Synchronous commits on the restarted primary may be waiting for this standby.
 constexpr duration match_interval = std::chrono::milliseconds(500);
 constexpr duration match_limit = std::chrono::seconds(5);
-
-result<postgres::wal_fingerprint> last_stored_record(const std::filesystem::path& data,
-                                                     const wal_position& replayed) {
-    const auto end = postgres::find_stored_wal(data, replayed);
-    if (!end) return end.error();
-    return postgres::last_record_up_to(data, *end);
-}
 
 }  // namespace
 
@@ -109,14 +103,26 @@ task<result<void>> paused_upstream::find_match(postgres::observation seen) {
     co_return result<void>();
 }
 
-// Only once, because an operator may exchange the data afterwards.
+// Only replayed WAL counts. Recovery does not continue into another history, even if that has
+// reached pg_wal.
+task<void> paused_upstream::read_replayed(wal_position replayed, duration limit) {
+    if (last_record_ && last_record_->end == replayed.end) co_return;
+    auto find =
+        async::job(postgres::last_record_up_to, server_.settings().data_directory, replayed);
+    const auto record = co_await server_.read_disk(std::move(find), limit);
+    if (record && record->end == replayed.end) last_record_ = *record;
+}
+
+// Only once, because an operator may exchange the data afterwards. The minimum recovery point
+// covers what the server has replayed since the last observation.
 task<void> paused_upstream::read_stopped() {
-    const auto replayed = std::exchange(replayed_, std::nullopt);
+    auto replayed = std::exchange(replayed_, std::nullopt);
     if (!replayed) co_return;
-    auto find = async::job(last_stored_record, server_.settings().data_directory, *replayed);
-    const auto record = co_await server_.read_disk(std::move(find), match_limit);
-    if (!record || last_.core.state != server_state::stopped) co_return;
-    last_record_ = *record;
+    const auto control = co_await postgres::read_control_data(
+        server_.settings().bin_directory, server_.settings().data_directory, match_limit);
+    if (control && control->min_recovery_end_timeline == replayed->timeline)
+        replayed->end = std::max(replayed->end, control->min_recovery_end);
+    co_await read_replayed(*replayed, match_limit);
     observe_();
 }
 
@@ -146,14 +152,7 @@ task<void> paused_upstream::compare() {
         co_return;
     }
     const postgres::observation seen = last_;
-    // Recovery does not continue into another history, even if that has reached pg_wal.
-    const auto replayed = replayed_;
-    if (replayed && !seen.core.streaming && (!last_record_ || last_record_->end != replayed->end)) {
-        auto find =
-            async::job(postgres::last_record_up_to, server_.settings().data_directory, *replayed);
-        const auto record = co_await server_.read_disk(std::move(find), look_limit);
-        if (record && record->end == replayed->end) last_record_ = *record;
-    }
+    if (replayed_ && !seen.core.streaming) co_await read_replayed(*replayed_, look_limit);
     const auto match = co_await find_match(seen);
     not_before_ = platform::boot_now() + match_interval;
     if (!is_due() || last_.postmaster != seen.postmaster) co_return;

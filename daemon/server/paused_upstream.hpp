@@ -30,6 +30,7 @@ private:
     [[nodiscard]] bool streams_from_primary(const postgres::observation& seen) const;
     [[nodiscard]] bool is_due() const;
     task<void> compare();
+    task<void> read_replayed(wal_position replayed, duration limit);
     task<void> read_stopped();
     task<void> detach_stopped();
     task<result<void>> find_match(postgres::observation seen);

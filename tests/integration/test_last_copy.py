@@ -63,13 +63,16 @@ def test_the_failover_after_a_refused_copy_has_every_row(new_lab, synchronous, o
 
 @pytest.mark.parametrize("unseen", [False, True])
 def test_a_standby_that_was_stopped_first_is_not_overwritten(new_lab, unseen):
-    """If the primary's daemon has missed the last record, the standby's has it. Afterwards the newer data is put back."""
+    """Only one of the two daemons knows the last record. Afterwards the newer data is put back."""
     lab = new_lab()
     primary, standby = pause_with_older_copy(lab, unseen=unseen)
     commit(primary, standby)
     standby.stop_server()
     primary.stop_server()
     wait_for(lambda: "primary_conninfo = ''" in standby.run("cat", "pgdata/postgresql.auto.conf").out, 30, "it is detached")
+    if not unseen:
+        standby.stop_daemon()
+        lab.start_daemon(standby)
     start_older_copy(primary)
     primary.daemon.send_signal(signal.SIGCONT)
     standby.start_server()
@@ -80,6 +83,25 @@ def test_a_standby_that_was_stopped_first_is_not_overwritten(new_lab, unseen):
     wait_for(lambda: lab.streaming(standby, primary), 30, "it streams again in the pause")
     primary.replctl("cluster", "resume")
     assert lab.wait_healthy(60) is primary and standby.value("select max(n) from kept") == 2
+
+
+def test_wal_that_a_standby_took_from_the_copy_does_not_count_against_the_newer_data(new_lab):
+    lab = new_lab()
+    primary, standby = pause_with_older_copy(lab, synchronous=0)
+    commit(primary, standby)
+    standby.daemon.send_signal(signal.SIGSTOP)
+    primary.stop_server()
+    start_older_copy(primary)
+    wait_for(lambda: "incorrect" in standby.server_log_text(), 30, "the standby has received the copy's WAL")
+    standby.stop_server()
+    primary.stop_server()
+    primary.run("sh", "-c", "mv pgdata older && mv newer pgdata")
+    standby.daemon.send_signal(signal.SIGCONT)
+    wait_for(lambda: "primary_conninfo = ''" in standby.run("cat", "pgdata/postgresql.auto.conf").out, 30, "it is detached")
+    primary.start_server()
+    holds_for(6, lambda: "outdated" not in primary.run("cat", "pgdata/repld.member").out, "the newer data is accepted")
+    primary.replctl("cluster", "resume")
+    assert lab.primaries() == [primary] and primary.value("select max(n) from kept") == 2
 
 
 def test_without_the_primarys_daemon_the_standby_tells_the_copies_apart(new_lab):

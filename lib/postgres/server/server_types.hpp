@@ -194,7 +194,7 @@ struct observation : recovery_facts, server_parameters {
     lsn insert{};              // primary: pg_current_wal_insert_lsn
     bool writes_wal = false;   // primary: a process is writing or syncing WAL
     timeline_id timeline = 0;  // primary: current; standby: of the last replayed record
-    // A standby without a stream, in a pause: the last one that it has replayed; from the daemon.
+    // A standby in a pause: the last one it had replayed when its stream ended; from the daemon.
     std::optional<wal_fingerprint> last_record{};
     std::vector<sender_facts> senders{};
     std::vector<slot_facts> slots{};
