@@ -87,18 +87,21 @@ def test_a_standby_that_was_stopped_first_is_not_overwritten(new_lab, unseen):
 
 def test_wal_that_a_standby_took_from_the_copy_does_not_count_against_the_newer_data(new_lab):
     lab = new_lab()
-    primary, standby = pause_with_older_copy(lab, synchronous=0)
+    primary, standby = pause_with_older_copy(lab, unseen=True, synchronous=0)
     commit(primary, standby)
     standby.daemon.send_signal(signal.SIGSTOP)
     primary.stop_server()
     start_older_copy(primary)
-    wait_for(lambda: "incorrect" in standby.server_log_text(), 30, "the standby has received the copy's WAL")
+    search = ("grep", "-rqF", "x" * 1000, "pgdata/pg_wal")
+    wait_for(lambda: standby.run(*search, check=False).code == 0, 30, "the standby has received the copy's WAL")
     standby.stop_server()
     primary.stop_server()
     primary.run("sh", "-c", "mv pgdata older && mv newer pgdata")
-    standby.daemon.send_signal(signal.SIGCONT)
+    for host in (primary, standby):
+        host.daemon.send_signal(signal.SIGCONT)
     wait_for(lambda: "primary_conninfo = ''" in standby.run("cat", "pgdata/postgresql.auto.conf").out, 30, "it is detached")
     primary.start_server()
+    wait_for(lambda: lab.glance(primary)["quorum"]["has_quorum"], 30, "the primary's daemon has a majority")
     holds_for(6, lambda: "outdated" not in primary.run("cat", "pgdata/repld.member").out, "the newer data is accepted")
     primary.replctl("cluster", "resume")
     assert lab.primaries() == [primary] and primary.value("select max(n) from kept") == 2
