@@ -20,7 +20,7 @@ def commands_of(lab):
 
 def build(lab):
     archived.build(lab, wrap=commands_of(lab).install().wrap)
-    lab.primary().sql("create table padding (t text)")
+    lab.primary().sql("create table padding (t text) with (autovacuum_enabled = off)")
 
 
 @pytest.fixture(scope="module")
@@ -89,8 +89,9 @@ def test_no_failover_depends_on_the_archive(trio, behave, behaviour, event, mode
     if event is switchover:
         archived.backlog_is_settled(old)
     term, timeline = trio.show(old)["term"], archived.timeline_of(old)
+    # The commit comes last: a read may write WAL for hint bits, and a standby with half a record needs a restart.
+    rows = old.value("select count(*) from padding") + 3000
     old.sql("insert into padding select md5(n::text) from generate_series(1, 3000) n")
-    rows = old.value("select count(*) from padding")
     trio.wait_replicated(old)
     postmasters = {host: host.postmaster() for host in others(trio, old)}
     behave(behaviour)
