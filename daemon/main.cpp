@@ -57,10 +57,13 @@ void mask_reloads(int how) {
     ::pthread_sigmask(how, &reloads, nullptr);
 }
 
-task<void> wait_for_signals(asio::io_context& loop, node_daemon& d, std::filesystem::path file) {
+// Reports readiness only once the handlers exist, because a stop may follow at once.
+task<void> wait_for_signals(asio::io_context& loop, node_daemon& d, std::filesystem::path file,
+                            logging::logger& log) {
     asio::signal_set signals(loop, SIGTERM, SIGINT, SIGHUP);
     signals.add(SIGPWR);
     mask_reloads(SIG_UNBLOCK);
+    log.info(fmt::format("repld {} is ready", version_line));
     notify_systemd("READY=1");
     while (true) {
         const auto [failure, number] = co_await signals.async_wait(as_result);
@@ -155,9 +158,8 @@ task<void> live(asio::io_context& loop, node_daemon& d, std::filesystem::path fi
         d.stop();
         co_return;
     }
-    log.info(fmt::format("repld {} is ready", version_line));
     async::spawn(loop.get_executor(), report_to_systemd([&d] { return d.status_line(); }));
-    co_await wait_for_signals(loop, d, std::move(file));
+    co_await wait_for_signals(loop, d, std::move(file), log);
 }
 
 result<void> run(const std::filesystem::path& file) {

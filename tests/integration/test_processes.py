@@ -5,6 +5,7 @@ import pathlib
 import shutil
 import signal
 import socket
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import psycopg2
@@ -90,6 +91,23 @@ def test_a_reload_signal_during_the_start_does_not_end_the_daemon(trio):
     standby.daemon.send_signal(signal.SIGHUP)
     os.kill(guard, signal.SIGCONT)
     trio.wait_daemon(standby)
+
+
+def test_a_stop_right_after_the_start_is_orderly(new_lab):
+    """A race, so it is repeated. On one CPU, the log line wakes the test before the daemon continues."""
+    needs_product()
+    witness = new_lab().add("w", 9, role="witness")
+    words = witness.words([witness.binary("repld"), "--config", witness.config])
+    allowed = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, {min(allowed)})
+    try:
+        for _ in range(30):
+            with subprocess.Popen(words, cwd=witness.dir, stdin=subprocess.DEVNULL, stderr=subprocess.PIPE, env=witness.environment()) as daemon:
+                assert any(b"is ready" in line for line in daemon.stderr)
+                daemon.terminate()
+                assert daemon.wait(15) == 0
+    finally:
+        os.sched_setaffinity(0, allowed)
 
 
 def test_systemd_learns_of_the_shutdown(trio):
