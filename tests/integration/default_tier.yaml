@@ -105,7 +105,7 @@ power:
 # Lost commits: a standby confirms WAL that it does not have. A loss through an unfinished segment is reported.
 confirmations:
   - test_confirmations.py::test_a_former_primary_with_a_leftover_conninfo_confirms_nothing_at_its_boot
-  - test_confirmations.py::test_a_restore_command_that_returns_unfinished_segments_is_reported[on]
+  - test_confirmations.py::test_a_restore_command_that_returns_unfinished_segments_is_reported[on-False]
 # Lost commits: a disk has damaged confirmed WAL, or the only standby with the last commits cannot start.
 damaged_wal:
   - test_damaged_wal.py::test_a_winner_with_damaged_wal_gives_way_to_an_intact_copy[pair-paused]

@@ -48,9 +48,9 @@ def test_a_former_primary_with_a_leftover_conninfo_confirms_nothing_at_its_boot(
         new.sql("insert into kept values (1)", deadline=3)
 
 
-@pytest.mark.parametrize("archive_mode", ["off", "on"])
-def test_a_restore_command_that_returns_unfinished_segments_is_reported(new_lab, archive_mode):
-    """Only where some member is without the archive gate."""
+@pytest.mark.parametrize("archive_mode, misses_once", [("off", False), ("off", True), ("on", False)])
+def test_a_restore_command_that_returns_unfinished_segments_is_reported(new_lab, archive_mode, misses_once):
+    """Only where some member is without the archive gate. `misses_once`: the first attempt finds no file."""
     lab = new_lab()
     server = {"archive_mode": archive_mode, "archive_command": "true"}
     primary = lab.build(data=2, settings_=SETTINGS, options={"postgres": server})["n1"]
@@ -69,7 +69,9 @@ def test_a_restore_command_that_returns_unfinished_segments_is_reported(new_lab,
     with Archiver(lab["w"], primary.dsn, "stream"):
         directory = os.path.join(lab["w"].dir, "log", "stream.wal")
         wait_for(lambda: os.listdir(directory), 30, "pg_receivewal streams")
-        restore_with(f"cp {directory}/%f %p || cp {directory}/%f.partial %p")
+        command = f"cp {directory}/%f %p || cp {directory}/%f.partial %p"
+        tried = os.path.join(primary.dir, "log", "tried")
+        restore_with(f"test -e {tried} || {{ : > {tried}; exit 1; }}; {command}" if misses_once else command)
         wait_for(warned, 60, "the warning")
         assert primary.replctl("cluster", "show", check=False).code == 25
         restore_with(f"cp {directory}/%f %p")

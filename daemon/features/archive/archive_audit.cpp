@@ -258,7 +258,8 @@ private:
             const answer said = co_await ask(in_wal(name), sound_interval, std::move(judge));
             foreign_ = foreign_ || said.there == archived_copy::other;
             if (name != history && due) {
-                next_unfinished_ = begun + unfinished_pause(said, platform::boot_now() - begun);
+                next_unfinished_ =
+                    begun + unfinished_pause(said.there, platform::boot_now() - begun);
                 co_await note_unfinished(name, said.there);
             }
             if (!said.damaged() || reported_.contains(name)) continue;
@@ -276,11 +277,12 @@ private:
 
     // Without archiving, restore_command may still read what a backup server has streamed.
     task<void> check_streamed_wal() {
-        if (platform::boot_now() < next_unfinished_) co_return;
-        next_unfinished_ = platform::boot_now() + sound_interval;
+        const boot_time begun = platform::boot_now();
+        if (begun < next_unfinished_) co_return;
         const std::string name = current_segment();
         copy_judge judge = std::bind_front(judge_unfinished, in_wal(name));
         const examined_copy copy = co_await fetch(name, std::move(judge));
+        next_unfinished_ = begun + unfinished_pause(copy.is, platform::boot_now() - begun);
         co_await note_unfinished(name, copy.is);
     }
 
@@ -314,9 +316,9 @@ private:
 
     // Until such a segment is found, it can replace confirmed WAL on a standby without the gate. So
     // synchronous mode then asks more often, for up to 1 % of the time.
-    [[nodiscard]] duration unfinished_pause(const answer& said, duration took) const {
+    [[nodiscard]] duration unfinished_pause(archived_copy there, duration took) const {
         const bool often =
-            now_.synchronous && !now_.is_protected && said.there == archived_copy::unknown;
+            now_.synchronous && !now_.is_protected && there == archived_copy::unknown;
         return often ? std::min(100 * took, sound_interval) : sound_interval;
     }
 
