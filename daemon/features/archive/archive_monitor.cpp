@@ -435,10 +435,10 @@ task<audit_subject> archive_monitor::describe_subject() {
     now.acknowledged = state->settings.gap_acknowledged;
     now.serves_writes = keeper_.archiver().serves_writes();
     now.is_protected = is_protected_everywhere(*state, node_.peers);
+    now.synchronous = state->sync.has_value();
     if (!now.serves_writes || !is_primary()) co_return now;
     now.timeline = node_.server->last().timeline;
     now.archived = keeper_.observation().newest;
-    now.synchronous = state->sync.has_value();
     now.tainted = state->tainted == now.timeline;
     co_return now;
 }
