@@ -70,10 +70,12 @@ bool paused_wal::has_stopped() const {
     return writer_ != 0 && last_.core.state == server_state::stopped;
 }
 
-// A stop does not wait for the interval, because a restore may follow at once.
+// A start or a stop does not wait for the interval. The server may run for less than that, and a
+// restore may follow at once.
 bool paused_wal::is_due() const {
     if (!applies()) return record_.has_value();
-    return has_stopped() || (is_writing() && platform::boot_now() >= not_before_);
+    if (!is_writing()) return has_stopped();
+    return writer_ != last_.postmaster || platform::boot_now() >= not_before_;
 }
 
 task<void> paused_wal::load() {

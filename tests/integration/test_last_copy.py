@@ -1,9 +1,11 @@
 """The paused primary comes back with older data on its own timeline. No standby streams over its WAL, and the pause does not end on it (R26, R34)."""
+import re
 import signal
 
 import pytest
 
 from conftest import PATIENT
+from lab import http
 from lab.lab import holds_for, wait_for
 
 
@@ -26,6 +28,10 @@ def pause_with_older_copy(lab, *statements, unseen=False, **settings):
 def commit(primary, standby):
     primary.sql("insert into kept values (2)", deadline=30)
     wait_for(lambda: standby.value("select max(n) from kept") == 2, 30, "the row is replicated")
+
+
+def wait_until_observed(primary, code):
+    wait_for(lambda: http.ask(primary, "/primary").code == code, 30, f"/primary returns {code}")
 
 
 def is_detached(standby):
@@ -67,6 +73,8 @@ def test_a_standby_that_was_stopped_first_is_not_overwritten(new_lab, unseen):
     lab = new_lab()
     primary, standby = pause_with_older_copy(lab, unseen=unseen)
     commit(primary, standby)
+    if not unseen:
+        wait_until_observed(primary, 200)
     standby.stop_server()
     primary.stop_server()
     wait_for(lambda: "primary_conninfo = ''" in standby.run("cat", "pgdata/postgresql.auto.conf").out, 30, "it is detached")
@@ -83,6 +91,26 @@ def test_a_standby_that_was_stopped_first_is_not_overwritten(new_lab, unseen):
     wait_for(lambda: lab.streaming(standby, primary), 30, "it streams again in the pause")
     primary.replctl("cluster", "resume")
     assert lab.wait_healthy(60) is primary and standby.value("select max(n) from kept") == 2
+
+
+def test_the_last_record_of_a_short_run_is_stored(new_lab):
+    """A run can fall between two of the daemon's regular updates of the record."""
+    lab = new_lab()
+    lab.build(data=2, settings_=PATIENT)
+    primary, standby = lab.data_hosts()
+    primary.replctl("cluster", "pause")
+    standby.stop_server()
+
+    def has_stored_shutdown_checkpoint():
+        high, low = re.search(r"Latest checkpoint location: +(\w+)/(\w+)", primary.pg("pg_controldata", primary.data).out).groups()
+        return primary.run("cat", "state/paused-wal", check=False).out.startswith(f"1 {high}/{int(low, 16):X} ")
+
+    for _ in range(8):
+        primary.stop_server()
+        wait_until_observed(primary, 503)
+        wait_for(has_stored_shutdown_checkpoint, 10, "the shutdown checkpoint is stored")
+        primary.start_server()
+        wait_until_observed(primary, 200)
 
 
 def test_wal_that_a_standby_took_from_the_copy_does_not_count_against_the_newer_data(new_lab):
