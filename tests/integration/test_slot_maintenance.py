@@ -282,6 +282,12 @@ def test_a_rejoin_that_connects_but_receives_no_wal_is_no_success(trio):
     for words in (["node", "rejoin"], ["standby", "follow"]):
         fails(standby, *words)
     assert "has already been removed" in standby.server_log_text()
+    # The refusal may also be late, as from a busy primary.
+    standby.run(*"iptables -w -A LAB -p tcp -m string --algo bm --string".split(), "has already been removed", "-j", "DROP", unprivileged=False)
+    wait_for(lambda: standby.sql("select 1 from pg_stat_wal_receiver join pg_stat_activity using (pid) "
+                                 "where status = 'streaming' and backend_start < now() - interval '1s'"), 30, "a walreceiver waits for WAL")
+    fails(standby, "node", "rejoin")
+    trio.network.heal()
     standby.replctl("standby", "clone", "--yes", limit=120)
     assert trio.streaming(standby, primary)
 

@@ -21,6 +21,9 @@ using json = nlohmann::json;
 // than its other columns, so one that seems idle is not waiting in the statement that it shows.
 // The system identifier is read once for each postmaster: pg_control_system() waits for a lock that
 // is held across fsyncs.
+// A walreceiver says "streaming" before its upstream has looked for the WAL. A stream begins at the
+// start of a segment, so if this server has replayed past that, a working stream delivers
+// something.
 constexpr const char* statement = R"(
 WITH r AS MATERIALIZED (SELECT pg_is_in_recovery() AS rec),
   everybody AS MATERIALIZED (SELECT * FROM pg_stat_get_activity(NULL))
@@ -36,7 +39,10 @@ SELECT r.rec AS in_recovery,
   CASE WHEN NOT r.rec THEN pg_walfile_name(pg_current_wal_insert_lsn()) END AS wal_file,
   NOT r.rec AND EXISTS (SELECT FROM everybody a WHERE a.wait_event_type = 'IO' AND
     lower(a.wait_event) IN ('walwrite', 'walsync', 'walinitwrite', 'walinitsync')) AS writes_wal,
-  w.pid AS walreceiver, w.status AS walreceiver_status, w.received_tli,
+  w.pid AS walreceiver, w.received_tli,
+  CASE WHEN w.status = 'streaming' AND coalesce(w.written_lsn, '0/0') <= w.receive_start_lsn AND
+    w.receive_start_lsn < pg_last_wal_replay_lsn() THEN 'starting' ELSE w.status
+    END AS walreceiver_status,
   w.sender_host, w.sender_port,
   s.pid AS startup, s.wait_event AS startup_wait,
   current_setting('primary_conninfo') AS primary_conninfo,
