@@ -220,6 +220,7 @@ def test_the_last_data_node_has_strayed(lab, request):
             host.power_off()
     n3.stop_daemon()
     processes.send(n3.guard_pid(), signal.SIGTERM)
+    n3.run("find", Archive(lab).path, "-type", "f", "-delete")   # the new cluster needs an empty archive
     shutil.rmtree(os.path.join(n3.dir, "state"))
     os.unlink(os.path.join(n3.data, "repld.member"))
     n3.promote_by_hand()
