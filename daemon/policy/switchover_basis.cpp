@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/sync_set.hpp"
 #include "core/units.hpp"
 #include "policy/preconditions.hpp"
 #include "policy/verdicts.hpp"
@@ -107,10 +108,18 @@ private:
             found_.push_back(needs_first({cause_id::replay, finding::verdict::refused,
                                           fmt::format("replay is paused on {}", to_)},
                                          api::invocation::of("standby replay resume", m->name)));
-        if (state_.sync && !refuses_for(not_synchronous, cause_id::synchronous))
-            add(cause_id::synchronous, finding::verdict::good,
-                fmt::format("{} is a synchronous standby", to_));
+        if (state_.sync) synchronous(*state_.sync, *m);
         return true;
+    }
+
+    void synchronous(const synchronous_set& set, const member& target) {
+        if (!with_successor(set, target))
+            refuses_for(api::obstacle_cause::not_synchronous, cause_id::synchronous);
+        else
+            add(cause_id::synchronous, finding::verdict::good,
+                set.members.contains(target.id)
+                    ? fmt::format("{} is a synchronous standby", to_)
+                    : fmt::format("{} will receive all commits before it is promoted", to_));
     }
 
     void streaming() {

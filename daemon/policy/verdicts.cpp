@@ -182,12 +182,18 @@ api::obstacles agreed_obstacles(const cluster_state& state, node_id id) {
              "its priority is 0",
              {},
              fmt::format(R"(To allow it, run "replctl node set {} priority=100".)", m->name)});
-    if (state.sync && !state.sync->members.contains(id))
+    if (state.sync && !state.sync->members.contains(id)) {
+        std::string hint;
+        if (m->no_sync)
+            hint =
+                fmt::format(R"(To allow it, run "replctl node set {} synchronous=on".)", m->name);
+        else if (state.sync->keeps_owners_list)
+            hint =
+                "The primary's own synchronous_standby_names stays in force until enough standbys "
+                "have joined and caught up.";
         all.push_back(
-            {obstacle_cause::not_synchronous,
-             "it is not a synchronous standby",
-             {},
-             R"(Choose one that is, or make room with "replctl node set NODE synchronous=off".)"});
+            {obstacle_cause::not_synchronous, "it is not a synchronous standby", {}, hint});
+    }
     return all;
 }
 

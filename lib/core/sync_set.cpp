@@ -157,6 +157,14 @@ sync_step next_step(const synchronous_set& set, const commit_rule& in_effect,
     return {kind::change_rule, set, wanted};
 }
 
+std::optional<synchronous_set> with_successor(synchronous_set set, const member& successor) {
+    if (set.members.contains(successor.id)) return set;
+    if (!successor.may_be_synchronous() || set.keeps_owners_list) return std::nullopt;
+    set.members.insert(successor.id);
+    ++set.quorum;
+    return set;
+}
+
 sync_target choose_target(node_id primary, unsigned wanted, bool strict,
                           const std::vector<standby_choice>& others,
                           const std::optional<synchronous_set>& present) {

@@ -52,6 +52,11 @@ struct sync_step {
 [[nodiscard]] sync_step next_step(const synchronous_set& set, const commit_rule& in_effect,
                                   const sync_target& target, node_id primary);
 
+// R38: the set that elects the target of a switchover. A standby outside S enters it by step 1 of
+// R21, which needs no change to PostgreSQL's list. Nothing if that standby must stay outside.
+[[nodiscard]] std::optional<synchronous_set> with_successor(synchronous_set set,
+                                                            const member& successor);
+
 // One data node beside the primary, as the leader sees it.
 struct standby_choice {
     node_id id = 0;

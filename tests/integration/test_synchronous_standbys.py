@@ -136,14 +136,39 @@ def test_a_newly_listed_standby_is_not_trusted_with_earlier_commits(trio, hosts)
     trio.primary().replctl("cluster", "settings", "strict", "off")
 
 
-def test_a_switchover_never_goes_to_an_asynchronous_standby(trio, hosts):
+def test_a_switchover_to_an_asynchronous_standby_loses_no_commit(trio, hosts):
+    primary, *_, spare = hosts
+    with trio.writers() as record:
+        writes_continue(record, 1)
+        assert spare not in counted(trio, primary)
+        primary.replctl("standby", "switchover", "--to", spare.node_name)
+        writes_continue(record, 1)
+    assert trio.wait_healthy() is spare
+    assert record.lost(spare) == []
+    wait_for(lambda: len(counted(trio, spare)) == 2, 30, "two standbys are synchronous again")
+
+
+def test_a_switchover_to_an_asynchronous_standby_that_lacks_a_commit_is_rolled_back(trio, hosts):
+    primary, *_, spare = hosts
+    stop_streams(primary, [spare])
+    primary.sql("insert into orders values (1)")
+    assert primary.replctl("standby", "switchover", "--to", spare.node_name, "--force", check=False, limit=120).code == 5
+    trio.network.heal()
+    assert trio.wait_healthy(90) is primary
+    wait_for(lambda: spare.sql("select id from orders") == [(1,)], 30, "the standby receives the commit")
+    wait_for(lambda: len(counted(trio, primary)) == 2, 30, "two standbys are synchronous")
+
+
+def test_a_switchover_goes_to_an_asynchronous_standby_only_on_request(trio, hosts):
     primary, *pair, spare = hosts
-    change(spare, "priority=200")
+    change(spare, "synchronous=off")
     postmaster = primary.postmaster()
-    assert spare not in counted(trio, primary)
     for host, words in ((spare, []), (primary, ["--to", spare.node_name]), (primary, ["--to", spare.node_name, "--force"])):
         assert host.replctl("standby", "switchover", *words, check=False).code == 2
     assert primary.postmaster() == postmaster
+    change(spare, "synchronous=on")
+    change(spare, "priority=200")
+    assert spare not in counted(trio, primary)
     # A drain chooses the target itself.
     primary.replctl("node", "drain", primary.node_name)
     primary.replctl("node", "undrain", primary.node_name)

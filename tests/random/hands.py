@@ -34,7 +34,7 @@ class Hands:
         self.harms = {}        # {(cause, node): when it ended}
         self.held_off = set()  # hosts that the operator keeps off until the end of the step
         self._running, self._hint = [], ""
-        self._successors = random.Random(pick)   # a retry draws again, since a standby may not be synchronous
+        self._successors = random.Random(pick)   # a retry draws again, since a standby may be unable to take over
         self._primary = stage.data[0]
 
     def leader(self):

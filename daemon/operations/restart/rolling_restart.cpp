@@ -12,7 +12,6 @@
 #include "operations/paused_server.hpp"
 #include "operations/refusal.hpp"
 #include "policy/preconditions.hpp"
-#include "policy/successors.hpp"
 
 namespace repld {
 
@@ -265,20 +264,7 @@ task<result<void>> rolling_restart::restart_primary() {
 }
 
 task<result<void>> rolling_restart::switch_over() {
-    // After its own restart the successor may need a moment to become synchronous again. If other
-    // standbys have filled the set meanwhile, it never will, and one of those takes over.
-    const auto synchronous = [this]() -> node_id {
-        const cluster_state& state = *node_.cluster.state();
-        if (!state.sync || state.sync->members.contains(journal_.successor))
-            return journal_.successor;
-        const auto listed = successors(snapshot_of(node_.cluster, node_.peers), handover::planned);
-        const bool full = listed.size() >= std::size_t{2} * state.settings.synchronous;
-        return full && !listed.empty() ? listed.front() : 0;
-    };
-    const auto decided = [&] { return synchronous() != 0 || status_.abort_requested; };
-    co_await node_.cluster.changes.until(decided, platform::boot_now() + standby_stall_limit);
     if (auto may = check_may_continue(); !may) co_return may;
-    if (const node_id id = synchronous(); id != 0) journal_.successor = id;
     const member* successor = node_.cluster.find(journal_.successor);
     if (successor == nullptr) co_return error{errc::refused, "the successor has been removed"};
     const std::string name = successor->name;

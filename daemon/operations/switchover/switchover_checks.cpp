@@ -333,8 +333,7 @@ bool may_come_back(const switchover_view& view, duration leading_for) {
                           !state.switchover;
     const bool ready = view.from_writable && 2 * view.voters_reached > state.voters.size() &&
                        view.to_reachable && view.to_streaming &&
-                       view.lag_bytes <= state.settings.max_lag_bytes &&
-                       (!state.sync || state.sync->members.contains(view.to));
+                       view.lag_bytes <= state.settings.max_lag_bytes;
     const duration undisturbed_for =
         std::min(leading_for, view.to_started_for.value_or(leading_for));
     return possible && !ready && undisturbed_for < standbys_return_within;

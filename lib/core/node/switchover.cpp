@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "core/ranking.hpp"
 #include "core/units.hpp"
@@ -55,9 +56,17 @@ std::optional<std::string> switchover::why_not_successor(node_id to, bool blind)
     if (server_.shutting_down.contains(to)) return "its PostgreSQL server is about to be stopped";
     if (!rounds_.answered_lately(to)) return "it is unreachable";
     if (!rounds_.data_counts(to)) return "its data was replaced, and it has not caught up yet";
-    if (agreed.sync && !agreed.sync->members.contains(to))
-        return fmt::format("it is not a synchronous standby; only {} can be promoted",
-                           quoted_names(agreed, agreed.sync->members));
+    if (agreed.sync) {
+        const auto electors = with_successor(*agreed.sync, *m);
+        if (!electors) return "it is not a synchronous standby, and may not become one";
+        const auto can_vote = [&](node_id id) {
+            return id == config_.id || id == to ||
+                   (rounds_.answered_lately(id) && rounds_.data_counts(id) &&
+                    !rounds_.report_of(id).cannot_promise);
+        };
+        if (std::cmp_less(std::ranges::count_if(electors->members, can_vote), electors->quorum))
+            return fmt::format("its election needs {} to respond", describe(*electors, agreed));
+    }
     if (blind) return std::nullopt;
     const auto seen = std::find_if(server_.standbys.begin(), server_.standbys.end(),
                                    [&](const auto& s) { return s.id == to; });
@@ -71,9 +80,11 @@ std::optional<std::string> switchover::why_not_successor(node_id to, bool blind)
 
 // Each would receive all WAL before it takes over, so positions do not differ.
 node_id switchover::best_successor(const node_set& unsuitable) const {
+    const std::optional<synchronous_set>& set = rounds_.committed()->sync;
     std::vector<contender> able;
     for (const member& m : rounds_.committed()->members)
-        if (!unsuitable.contains(m.id) && !why_not_successor(m.id))
+        if (!unsuitable.contains(m.id) && (!set || set->members.contains(m.id)) &&
+            !why_not_successor(m.id))
             able.push_back({m.id,
                             {},
                             rounds_.report_of(m.id).replay_time,
@@ -204,6 +215,10 @@ void switchover::drive() {
 void switchover::next_phase(switchover_plan::phase at) {
     cluster_state next = *rounds_.committed();
     next.switchover->at = at;
+    // As late as possible, because a failover then needs one more member of S.
+    if (next.sync && at == switchover_plan::phase::stopping)
+        next.sync =
+            with_successor(*next.sync, *next.find(next.switchover->to)).value_or(*next.sync);
     rounds_.propose(std::move(next), {});
 }
 

@@ -43,6 +43,52 @@ TEST_CASE("switchovers in quick succession: the standbys follow each new primary
     CHECK_SAFE(w);
 }
 
+TEST_CASE("R38 a switchover to a standby outside the synchronous set") {
+    script_options o;
+    o.data = 4;
+    o.witnesses = 1;
+    o.settings.synchronous = 1;
+    script w(o);
+    w.create_and_join_all();
+    const auto set_at = [&](node_id id) { return w.value(id).sync.value_or(synchronous_set{}); };
+    const auto has_settled = [&](node_id id) {
+        const synchronous_set set = set_at(id);
+        return w.leader() == id && w.all_stream() && set.members.size() == 3 && set.slack() == 1;
+    };
+    REQUIRE(w.run_until([&] { return has_settled(1); }, 20s));
+    w.run_for(2s);
+    REQUIRE(set_at(1).members == node_set{1, 2, 3});
+
+    SECTION("adds it to the set without counting it as a holder of earlier commits") {
+        REQUIRE(wait_for(w, w.ask(1, switch_over{4, {}})).has_value());
+        REQUIRE(w.run_until([&] { return set_at(1).members.contains(4); }, 5s));
+        CHECK(set_at(1).slack() == 1);
+        CHECK(w.run_until([&] { return has_settled(4); }, 20s));
+    }
+    SECTION("restores the set if the target is lost halfway") {
+        REQUIRE(wait_for(w, w.ask(1, switch_over{4, {}})).has_value());
+        REQUIRE(w.run_until([&] { return set_at(2).members.contains(4); }, 5s));
+        w.power_off(4);
+        CHECK(w.run_until(
+            [&] {
+                const node_id id = w.leader();
+                return id != 0 && set_at(id).members == node_set{1, 2, 3} &&
+                       set_at(id).slack() == 1;
+            },
+            60s));
+    }
+    SECTION("is refused while too few members of the set could elect it") {
+        w.power_off(2);
+        w.power_off(3);
+        w.run_for(3 * o.settings.heartbeat_interval);
+        REQUIRE(set_at(1).members == node_set{1, 2, 3});
+        CHECK_FALSE(wait_for(w, w.ask(1, switch_over{4, {}})).has_value());
+        CHECK(w.leader() == 1);
+    }
+    INFO(w.tell());
+    CHECK_SAFE(w);
+}
+
 TEST_CASE("a switchover is refused with its reason") {
     script w({3, 1, {}, 1});
     w.create_and_join_all();

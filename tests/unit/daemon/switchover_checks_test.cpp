@@ -90,7 +90,11 @@ TEST_CASE("a target that cannot take over is refused, with the reason") {
     f.view.to_streaming = true;
     f.view.lag_bytes = f.state.settings.max_lag_bytes + 1;
     CHECK(f.of("streaming") == check_verdict::refused);
+    f.state.sync = synchronous_set{{1}, 1, {}, true};
+    CHECK(f.of("synchronous") == check_verdict::refused);
     f.state.sync = synchronous_set{{1, 3}, 1, {}};
+    CHECK(f.of("synchronous") == check_verdict::good);
+    f.state.members[1].no_sync = true;
     CHECK(f.of("synchronous") == check_verdict::refused);
     f.view.to_reachable = false;
     CHECK(f.of("target") == check_verdict::refused);
@@ -135,8 +139,8 @@ TEST_CASE("right after the start of the primary's daemon its standby may come ba
     f.view.lag_bytes = f.state.settings.max_lag_bytes + 1;  // it has not told its position yet
     CHECK(may_come_back(f.view, just_begun));
     f.view.lag_bytes = 0;
-    f.state.sync = synchronous_set{{1, 3}, 1, {}};
-    CHECK(may_come_back(f.view, just_begun));
+    f.state.sync = synchronous_set{{1, 3}, 1, {}};  // the switchover adds it to the set
+    CHECK_FALSE(may_come_back(f.view, just_begun));
 }
 
 TEST_CASE("a target whose server is being started is waited for, however long that takes") {
