@@ -10,6 +10,7 @@
 #include "core/upstream.hpp"
 #include "node/limits.hpp"
 #include "node/reporting.hpp"
+#include "postgres/server/control/start_gate.hpp"
 
 namespace repld {
 
@@ -99,6 +100,9 @@ bool is_due_as_synchronous(const cluster_state& state, node_id standby) {
 
 task<void> await_synchronous(const node_services& node, node_id standby,
                              net::progress_sink progress) {
+    // The next command may stop the unit.
+    if (standby == node.cluster.id() && node.server != nullptr)
+        co_await node.server->instance().gate().command().wait();
     const boot_time begun = platform::boot_now();
     const auto settled = [&] {
         return !may_become_synchronous(node, standby, platform::boot_now() - begun);

@@ -119,6 +119,24 @@ def test_commits_do_not_wait_for_the_former_primarys_unit(cluster):
 
 
 @with_all
+@pytest.mark.parametrize("command", ["clone", "leave"])
+def test_the_unit_can_be_restarted_right_after_a_command(cluster, command):
+    """systemd stops a unit that is still starting with SIGTERM to all its processes, which can hang a standby's shutdown."""
+    primary, standby = cluster.primary(), cluster.standby()
+    restart = f"systemctl is-active {UNIT}; systemctl restart {UNIT}"
+    if command == "clone":
+        standby.run(f"replctl standby clone --yes; {restart}")
+    else:
+        before = postmaster(standby)
+        standby.run(f"systemctl kill --signal KILL {UNIT}")
+        wait_for(lambda: sql(standby, "select 1") and postmaster(standby) != before, "repld has started the standby")
+        standby.run(f"replctl node leave; {restart}")
+        token = primary.run("replctl cluster token 2>/dev/null").stdout.split()[-1]
+        standby.run(f"replctl node join --replace {primary.ip}:7432 --token {token}; {restart}")
+    assert cluster.wait_healthy() is primary
+
+
+@with_all
 def test_systemctl_restart_of_the_primary_is_a_switchover(cluster):
     old, new = cluster.primary(), cluster.standby()
     outcome = outcome_of(cluster, lambda: old.run(f"systemctl restart {UNIT}"))

@@ -18,6 +18,7 @@
 #include "node/limits.hpp"
 #include "postgres/client/connection.hpp"
 #include "postgres/format/member_mark.hpp"
+#include "postgres/server/control/start_gate.hpp"
 #include "postgres/server/server_files.hpp"
 
 namespace repld {
@@ -254,6 +255,8 @@ task<leave_reply> end_cluster(const leave_context& ctx, std::string by, bool dry
 
 // On the host that leaves, after the leader has removed it.
 task<void> release_own_server(const leave_context& ctx, std::vector<std::string>& notices) {
+    // The owner's next step may be a restart of the unit.
+    co_await ctx.server->instance().gate().command().wait();
     const auto has_left = [&ctx] { return ctx.cluster.durable().has_left(); };
     co_await ctx.cluster.changes.until(has_left, platform::boot_now() + removal_news_limit);
     const auto seen = co_await ctx.server->observe();
