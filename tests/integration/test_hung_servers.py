@@ -47,6 +47,21 @@ def hang_in_shutdown(host):
     processes.send(host.postmaster(), signal.SIGINT)
 
 
+def terminate_every_process(host):
+    """As systemd does to a unit that is still starting. The session orders the race that the postmaster then loses."""
+    postmaster, startup, writer = host.postmaster(), process(host, "startup"), process(host, "background writer")
+    with contextlib.closing(Connection(host.local_dsn)) as session:
+        processes.send(postmaster, signal.SIGTERM)
+        processes.send(writer, signal.SIGTERM)
+        wait_for(lambda: session.execute(f"select 1 from pg_stat_activity where backend_type = 'background writer' and pid <> {writer}"),
+                 10, "the background writer is replaced")
+        clients = session.execute("select pid from pg_stat_activity where backend_type = 'client backend'")
+        processes.send(startup, signal.SIGTERM)
+        wait_for(lambda: not processes.alive(startup), 10, "the startup process has exited")
+    for pid, in clients:
+        processes.send(pid, signal.SIGTERM)
+
+
 def hang_before_listening(host):
     """The postmaster blocks when it opens a library, once."""
     library = os.path.join(host.dir, "blocks.so")
@@ -59,7 +74,7 @@ def hang_before_listening(host):
     host.lab.start_daemon(host)
 
 
-HANGS = [stop_postmaster, stop_walreceiver, stop_checkpointer, hang_in_shutdown, hang_before_listening]
+HANGS = [stop_postmaster, stop_walreceiver, stop_checkpointer, hang_in_shutdown, terminate_every_process, hang_before_listening]
 
 
 @pytest.mark.parametrize("hang", HANGS)

@@ -11,6 +11,22 @@
 
 namespace repld::postgres {
 
+namespace {
+
+// If every process of a standby gets SIGTERM, as from systemd while the unit is still starting, the
+// postmaster may replace the background writer. It then waits for it forever without signaling it.
+bool only_waits_for_background_writer(pid_t postmaster) {
+    bool found = false;
+    for (const server_child& child :
+         server_children(postmaster).value_or(std::vector<server_child>())) {
+        if (child.role == server_role::session || child.role == server_role::startup) return false;
+        found = found || short_title(child.title) == "background writer";
+    }
+    return found;
+}
+
+}  // namespace
+
 process_wait wait_of(pid_t pid, const process_rest& rest) {
     if (rest.state == 'T' || rest.state == 't') return process_wait::held;
     if (rest.state != 'S' && rest.state != 'D') return process_wait::running;
@@ -92,7 +108,8 @@ work_signs work_watch::of_shutdown(process_life postmaster, bool advances) {
     // A wait for a session, a replication client or archive_command is legitimate.
     const auto checkpointer = find_child(postmaster.pid, server_role::checkpointer);
     return end_sample(stays_in_call(checkpointer ? checkpointer->pid : postmaster.pid) ||
-                      signs_.held || signs_.disk_wait);
+                      signs_.held || signs_.disk_wait ||
+                      only_waits_for_background_writer(postmaster.pid));
 }
 
 work_signs work_watch::of_standby(process_life postmaster, pid_t startup, pid_t walreceiver) {
