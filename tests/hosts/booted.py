@@ -172,8 +172,13 @@ class Host:
         return found
 
     def _run(self, script, user, check, timeout):
-        done = subprocess.run([*self.command(user), "bash", "-ec", script], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT, text=True, timeout=timeout * PATIENCE, check=False)
+        try:
+            done = subprocess.run([*self.command(user), "bash", "-ec", script], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                                  stderr=subprocess.STDOUT, text=True, timeout=timeout * PATIENCE, check=False)
+        except subprocess.TimeoutExpired as error:
+            error.add_note((error.stdout or b"").decode(errors="replace")[-3000:])
+            error.add_note(subprocess.run([*self.command(), "ps", "axf"], capture_output=True, text=True, check=False).stdout)
+            raise
         assert not (check and done.returncode), f"{self.name}: {script}: exit code {done.returncode}:\n{done.stdout[-3000:]}"
         return done
 
