@@ -250,6 +250,21 @@ def test_history_is_not_archived_again_after_a_power_cut_of_all_hosts(trio, arch
     assert archive.restored_rows() == list(range(1, last + 1))
 
 
+def test_a_segment_that_an_earlier_primary_archived_blocks_no_switchover_in_a_quiet_cluster(trio, archive):
+    _, name = archive.add_row()
+    switch_over(trio, standby_of(trio))
+    archive.add_row()
+    primary = trio.primary()
+    archived.backlog_is_settled(primary)
+    mark = os.path.join(primary.data, "pg_wal", "archive_status", name)
+    os.rename(f"{mark}.done", f"{mark}.ready")
+    primary.sql("select pg_reload_conf()")
+    wait_for(lambda: primary.value("select last_failed_wal from pg_stat_archiver") == name, 20, "the archive rejects it")
+    switch_over(trio, standby_of(trio))
+    last, _ = archive.add_row()
+    assert archive.restored_rows() == list(range(1, last + 1))
+
+
 def offer_history_again(primary):
     """As after a promotion, when the last primary had archived these files and died before it told so."""
     marks = os.path.join(primary.data, "pg_wal", "archive_status")

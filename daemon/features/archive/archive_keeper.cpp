@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include "async/delay.hpp"
 #include "async/disk_worker.hpp"
@@ -29,6 +30,13 @@ bool is_as_good(archived_copy there, const std::string& name, timeline_id living
     const auto timeline = postgres::parse_history_name(name);
     return there == archived_copy::same ||
            (there == archived_copy::other && timeline && *timeline < living);
+}
+
+// Only another file can show whether the archive is down, or has this one from an earlier primary.
+bool only_inherited_segment_fails(const postgres::archiver_view& seen) {
+    return seen.waiting == std::vector{seen.failed_on} &&
+           !postgres::parse_history_name(seen.failed_on) &&
+           postgres::timeline_of_file(seen.failed_on) < seen.timeline;
 }
 
 }  // namespace
@@ -177,6 +185,11 @@ task<duration> archive_keeper::serve_primary() {
         co_await foreign_.look(server_, std::move(command), living);
         co_return archive_pause::seldom;
     }
+    // The new segment then waits too, so this is not repeated during an outage.
+    if (step.what == archive_step::act::wait && only_inherited_segment_fails(*seen))
+        static_cast<void>(co_await server_.query_value("SELECT pg_catalog.pg_switch_wal()",
+                                                       archive_look_limit,
+                                                       postgres::disk_wait::possible));
     // Settling the history files of many earlier timelines can take minutes.
     if (step.what == archive_step::act::wait &&
         postgres::is_own_segment(archiver_.facts().archived, living))

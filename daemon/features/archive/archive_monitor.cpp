@@ -26,6 +26,8 @@ constexpr duration last_command_patience = std::chrono::seconds(8);
 // After a file was withdrawn, the archiver finishes its pause first.
 constexpr duration next_file_within = std::chrono::seconds(4);
 constexpr duration backlog_patience = std::chrono::seconds(5);
+// For the keeper to find out whether the archive has a rejected file from an earlier primary.
+constexpr duration inherited_file_patience = std::chrono::seconds(15);
 constexpr duration backlog_poll_interval = std::chrono::milliseconds(200);
 
 const activity wal_archiving{cause_id::archiving, "archive WAL",
@@ -59,6 +61,16 @@ result<archive_backlog> read_backlog(const std::filesystem::path& data,
     auto withheld = postgres::withheld_from_archiver(data);
     if (!withheld) return std::move(withheld).error();
     return archive_backlog{std::move(*files), std::move(*withheld), done ? last_complete : ""};
+}
+
+task<bool> is_archived(postgres::local_server& server, std::string name) {
+    std::function<result<bool>()> read = [data = server.settings().data_directory,
+                                          name = std::move(name)] {
+        return result<bool>(postgres::archive_state_of(data, name) ==
+                            postgres::archive_state::done);
+    };
+    const auto done = co_await server.read_disk(std::move(read), look_limit);
+    co_return done.value_or(false);
 }
 
 }  // namespace
@@ -444,10 +456,21 @@ task<audit_subject> archive_monitor::describe_subject() {
 }
 
 task<void> await_archiver(server_service& server) {
-    const boot_time deadline = platform::boot_now() + backlog_patience;
-    while (platform::boot_now() < deadline) {
+    const boot_time begun = platform::boot_now();
+    // The archiver works between the keeper's attempts, so only the file's status tells the end.
+    std::string inherited;
+    for (;;) {
         const archiving_facts now = co_await server.survey_archiving();
-        if (now.waiting.value_or(0) <= 1 || !now.stuck_on.empty()) co_return;
+        const bool is_stuck = !now.stuck_on.empty();
+        if (is_stuck && postgres::timeline_of_file(now.stuck_on) < server.last().timeline)
+            inherited = now.stuck_on;
+        duration patience{};
+        if (!is_stuck && now.waiting.value_or(0) > 1) patience = backlog_patience;
+        if (!inherited.empty()) {
+            const bool is_settled = co_await is_archived(server.instance(), inherited);
+            if (!is_settled) patience = inherited_file_patience;
+        }
+        if (platform::boot_now() >= begun + patience) co_return;
         co_await async::delay(backlog_poll_interval);
     }
 }

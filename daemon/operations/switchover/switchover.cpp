@@ -328,6 +328,20 @@ std::vector<finding> findings_for(switchover_purpose purpose,
     return all;
 }
 
+// Not if the switchover would be refused anyway, for another reason.
+bool should_await_archiver(switchover_purpose purpose, const api::switchover_request& request,
+                           const switchover_view& view) {
+    const auto own = view.facts.find(view.from);
+    if (own == view.facts.end()) return false;
+    std::vector<finding> all = findings_for(purpose, request, view);
+    const bool is_blocked = std::erase_if(all, [&](const finding& f) {
+                                return f.check == cause_id::archiver && !request.force &&
+                                       f.is == finding::verdict::blocked;
+                            }) > 0;
+    if (refusal_by(all, request.force)) return false;
+    return is_blocked ? own->second.archive_failing : own->second.archive_ready > 1;
+}
+
 task<switchover_reply> run_switchover(const switchover_context& ctx, switchover_purpose purpose,
                                       api::switchover_request request,
                                       const request_context& call) {
@@ -344,9 +358,7 @@ task<switchover_reply> run_switchover(const switchover_context& ctx, switchover_
     const bool restarted = purpose == switchover_purpose::restart;
     auto view = co_await examine_switchover(ctx, *asked, limit.at(), call, restarted);
     const bool preview = request.dry_run || request.is_scheduled();
-    if (view && !preview && view->facts.contains(cluster.id()) &&
-        view->facts.at(cluster.id()).archive_ready > 1 &&
-        !refusal_by(findings_for(purpose, request, *view), request.force)) {
+    if (view && !preview && should_await_archiver(purpose, request, *view)) {
         call.report("archiver", "waiting for the archiver; writes continue");
         co_await await_archiver(*ctx.server);
         view = co_await examine_switchover(ctx, *asked, limit.at(), call, restarted);
