@@ -103,6 +103,7 @@ def test_upgrade(redhat):
         host.stop_daemon()
         redhat.start_daemon(host)
         redhat.wait_healthy(60)
+    wait_for(lambda: standby.replctl("standby", "switchover", "--dry-run", check=False).code == 0, 30, "both have found their programs")
     primary.kill_postmaster()
     wait_for(lambda: redhat.primary() is not None, 40, "a primary")
     serves(redhat, 17)

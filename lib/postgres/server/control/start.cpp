@@ -612,8 +612,8 @@ task<void> server_starter::learn_versions() {
 task<void> server_starter::fit_programs(duration limit) {
     const auto version = co_await server_.looking.run(
         async::job(data_directory_version, server_.settings.data_directory), limit);
-    if (!version || *version == programs_ || programs_ == 0 || !server_.settings.other_programs)
-        co_return;
+    // After an upgrade, the configured programs may be of the old version or have been removed.
+    if (!version || *version == programs_ || !server_.settings.other_programs) co_return;
     auto places = server_.settings.other_programs(*version);
     const auto found = co_await find_programs(std::move(places), *version, limit);
     if (!found) co_return;
