@@ -81,6 +81,40 @@ def test_a_former_primary_archives_what_it_had_not(trio, archive):
     assert archive.restored_rows() == list(range(1, last + 1))
 
 
+def test_a_former_primary_keeps_its_backlog_while_its_daemon_is_stopped(trio, archive):
+    """A restartpoint removes WAL whether it is archived or not, unless a slot retains it."""
+    old = trio.primary()
+    old.sql("checkpoint")
+    archive.add_row()
+    archive.stop()
+    _, name = archive.add_row(wait=False)
+    trio.wait_replicated(old)
+    new = lose_and_return(trio, old)
+    caught_up = """select bool_and(restart_lsn >= redo_lsn) from pg_replication_slots, pg_control_checkpoint()
+                   where starts_with(slot_name, 'repld_')"""
+    wait_for(lambda: old.value(caught_up), 30, "no slot retains WAL from before the last checkpoint")
+    old.stop_daemon()
+    archive.add_row(wait=False)
+    new.sql("checkpoint")
+    end = new.value("select pg_current_wal_flush_lsn()")
+    wait_for(lambda: old.value("select pg_last_wal_replay_lsn() >= %s::pg_lsn", (end,)), 30, "the checkpoint is replayed")
+    old.sql("checkpoint")
+    assert os.path.exists(os.path.join(old.data, "pg_wal", name))
+    trio.start_daemon(old)
+    archive.go_on()
+    trio.wait_healthy(90)
+    last, _ = archive.add_row()
+    wait_for(lambda: archived.has_segment(archive.path, name), 60, "the backlog is archived")
+    assert archive.restored_rows() == list(range(1, last + 1))
+
+    old.sql("checkpoint")
+    wait_for(lambda: old.value(caught_up), 60, "the slots have followed")
+    old.stop_daemon()
+    assert old.sql("select slot_name from pg_replication_slots") == []
+    trio.start_daemon(old)
+    trio.wait_healthy(90)
+
+
 def test_a_restore_after_a_promotion_that_fails(trio, archive):
     archive.add_row()
     fail_a_promotion(trio)

@@ -28,12 +28,14 @@ constexpr duration drop_limit = std::chrono::seconds(5);
 
 // Drops the slots that keep no more WAL than PostgreSQL keeps anyway. On a primary the slots of
 // members stay: a member that is away needs its WAL even if a checkpoint comes before the next
-// daemon.
+// daemon. On a standby the rewind slot stays while it protects unarchived WAL, which the next
+// restartpoint would remove.
 constexpr const char* release_sql =
     "SELECT count(pg_catalog.pg_drop_replication_slot(slot_name))::text FROM "
     "pg_catalog.pg_replication_slots, pg_catalog.pg_control_checkpoint() c WHERE "
     "slot_type = 'physical' AND NOT active AND starts_with(slot_name, 'repld_') AND restart_lsn >= "
-    "c.redo_lsn AND (pg_catalog.pg_is_in_recovery() OR slot_name = 'repld_rewind')";
+    "c.redo_lsn AND CASE WHEN pg_catalog.pg_is_in_recovery() THEN slot_name <> 'repld_rewind' OR "
+    "pg_catalog.pg_last_wal_replay_lsn() < '{}' ELSE slot_name = 'repld_rewind' END";
 
 // The slot may have been advanced since the observation. On a busy server the last checkpoint is
 // itself further back than slot_retention, and a rewind slot that stands there costs nothing.
@@ -388,7 +390,9 @@ task<void> slot_keeper::release() {
                 fmt::format("could not drop the replication slots: {}", dropped.error().message));
         co_return;
     }
-    const auto released = co_await server_->instance().query_value(release_sql, release_limit,
+    std::string drop =
+        fmt::format(release_sql, to_string(server_->instance().settings().keep_wal_from()));
+    const auto released = co_await server_->instance().query_value(std::move(drop), release_limit,
                                                                    postgres::disk_wait::possible);
     if (!released)
         events_.log.info(
