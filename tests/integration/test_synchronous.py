@@ -1,13 +1,15 @@
 """Synchronous mode and commit hold on real servers: nothing acknowledged is lost, whichever node dies."""
 import contextlib
 import re
+import signal
 import time
 
 import psycopg2
 import pytest
 
 from conftest import DEGRADE_DELAY, LEASE, PATIENT, PATIENT_LEASE, SETTINGS
-from hosts import others
+from hosts import lose_and_return, others
+from lab import processes
 from lab.lab import holds_for, wait_for, writes_continue
 
 
@@ -254,3 +256,18 @@ def test_a_failover_does_not_wait_for_the_lost_primary(new_lab):
     assert PATIENT_LEASE <= downtime < 1.5 * PATIENT_LEASE
     assert record.lost(new) == []
     wait_for(lambda: events(new, "synchronous_degraded"), 20, "the event")
+
+
+def test_a_rewound_standby_takes_over_soon_after_its_start(new_lab):
+    """It is rewound and becomes synchronous within one lease of its daemon's start, while it may not vote yet."""
+    lab = new_lab().build(data=2, settings_={**PATIENT, "lease_duration": "15s"})
+    first = lab.primary()
+    second, = others(lab, first)
+    processes.send(first.value("select pid from pg_stat_replication"), signal.SIGSTOP)
+    first.sql("set local synchronous_commit = local; create table unsent ()")
+    assert lose_and_return(lab, first) is second
+    assert "rewound to" in first.log_text()
+    second.sql("create table confirmed as select 1 as n")
+    second.power_off()
+    wait_for(lambda: lab.primaries([first]), 60, "the rewound standby is promoted")
+    assert first.value("select n from confirmed") == 1

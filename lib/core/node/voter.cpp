@@ -596,15 +596,18 @@ void voter::hear(const envelope& from, const heartbeat& m) {
     REPLD_ASSERT(m.under.node == from.from);
     if (!durable_.accepted)
         return refuse_grant(from.from, m.under, m.round, "it has no cluster state yet");
-    if (is_learner_of(m.under)) note_contact(from, m.under, m.report, m.version);
+    const auto follow = [&] {
+        note_contact(from, m.under, m.report, m.version);
+        if (durable_.accepted->under == m.under && durable_.accepted->value.version <= m.version)
+            postgres_.forget_void(durable_.accepted->value, m.voided);
+    };
+    if (is_learner_of(m.under)) follow();
     if (!raise_promise({from, m}, m.under, m.attempt, m.token)) return;
     if (in_force(rule::rounds_only_go_up) && last_round_.first == m.under &&
         m.round <= last_round_.second)
         return;
     last_round_ = {m.under, m.round};
-    note_contact(from, m.under, m.report, m.version);
-    if (durable_.accepted->under == m.under && durable_.accepted->value.version <= m.version)
-        postgres_.forget_void(durable_.accepted->value, m.voided);
+    follow();
     grant(from.from, m.under, m.round, m.token, now_, promise_sequence_);
 }
 
