@@ -259,8 +259,8 @@ def test_a_failover_does_not_wait_for_the_lost_primary(new_lab):
 
 
 def test_a_rewound_standby_takes_over_soon_after_its_start(new_lab):
-    """It is rewound and becomes synchronous within one lease of its daemon's start, while it may not vote yet."""
-    lab = new_lab().build(data=2, settings_={**PATIENT, "lease_duration": "15s"})
+    """With `strict` it stays in the synchronous set, and is readmitted within one lease of its start, while it may not vote yet."""
+    lab = new_lab().build(data=2, settings_={**PATIENT, "lease_duration": "15s", "strict": "on"})
     first = lab.primary()
     second, = others(lab, first)
     processes.send(first.value("select pid from pg_stat_replication"), signal.SIGSTOP)
