@@ -18,6 +18,14 @@ constexpr duration behind_patience = std::chrono::seconds(5);
 // Several requests of a paused primary, and far less than it takes to replace its data.
 constexpr duration mark_lifetime = std::chrono::seconds(3);
 
+// R25: clears the void flag if `committed` records that loss.
+void take_readmission(own_server& server, node_id self, const cluster_state& committed) {
+    if (!committed.sync) return;
+    const auto& readmitted = committed.sync->readmitted;
+    if (const auto known = readmitted.find(self); known != readmitted.end())
+        server.forget_void(committed, known->second);
+}
+
 }  // namespace
 
 voter::voter(const node_config& config, outbox& out, standing& standing, own_server& postgres,
@@ -496,6 +504,7 @@ void voter::learn(const envelope& from, const accept& m) {
         out_.change().floor = learned_ = m.under;
     }
     accept_value(m);
+    take_readmission(postgres_, config_.id, m.value);
     note_contact(from, m.under, m.report, 0);
 }
 
@@ -514,12 +523,9 @@ void voter::hear(const envelope& from, const accept& m) {
                                         durable_.accepted->value.version));
     last_round_ = {m.under, m.round};
     // R25: a later proposal shows that the value which records this node's loss is committed.
-    if (const auto& last = durable_.accepted; last && last->under == m.under && last->value.sync &&
-                                              last->value.version < m.value.version) {
-        const auto& readmitted = last->value.sync->readmitted;
-        if (const auto known = readmitted.find(config_.id); known != readmitted.end())
-            postgres_.forget_void(last->value, known->second);
-    }
+    if (const auto& last = durable_.accepted;
+        last && last->under == m.under && last->value.version < m.value.version)
+        take_readmission(postgres_, config_.id, last->value);
     accept_value(m);
     note_contact(from, m.under, m.report, 0);
     grant(from.from, m.under, m.round, m.token, now_, accepted_sequence_);
@@ -596,18 +602,15 @@ void voter::hear(const envelope& from, const heartbeat& m) {
     REPLD_ASSERT(m.under.node == from.from);
     if (!durable_.accepted)
         return refuse_grant(from.from, m.under, m.round, "it has no cluster state yet");
-    const auto follow = [&] {
-        note_contact(from, m.under, m.report, m.version);
-        if (durable_.accepted->under == m.under && durable_.accepted->value.version <= m.version)
-            postgres_.forget_void(durable_.accepted->value, m.voided);
-    };
-    if (is_learner_of(m.under)) follow();
+    if (is_learner_of(m.under)) note_contact(from, m.under, m.report, m.version);
     if (!raise_promise({from, m}, m.under, m.attempt, m.token)) return;
     if (in_force(rule::rounds_only_go_up) && last_round_.first == m.under &&
         m.round <= last_round_.second)
         return;
     last_round_ = {m.under, m.round};
-    follow();
+    note_contact(from, m.under, m.report, m.version);
+    if (durable_.accepted->under == m.under && durable_.accepted->value.version <= m.version)
+        postgres_.forget_void(durable_.accepted->value, m.voided);
     grant(from.from, m.under, m.round, m.token, now_, promise_sequence_);
 }
 
