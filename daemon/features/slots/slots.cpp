@@ -35,7 +35,9 @@ constexpr const char* release_sql =
     "pg_catalog.pg_replication_slots, pg_catalog.pg_control_checkpoint() c WHERE "
     "slot_type = 'physical' AND NOT active AND starts_with(slot_name, 'repld_') AND restart_lsn >= "
     "c.redo_lsn AND CASE WHEN pg_catalog.pg_is_in_recovery() THEN slot_name <> 'repld_rewind' OR "
-    "pg_catalog.pg_last_wal_replay_lsn() < '{}' ELSE slot_name = 'repld_rewind' END";
+    "pg_catalog.pg_last_wal_replay_lsn() < '{}' OR NOT EXISTS (SELECT FROM "
+    "pg_catalog.pg_ls_archive_statusdir() WHERE name ~ '^[0-9A-F]+[.](ready|withheld)$') "
+    "ELSE slot_name = 'repld_rewind' END";
 
 // The slot may have been advanced since the observation. On a busy server the last checkpoint is
 // itself further back than slot_retention, and a rewind slot that stands there costs nothing.
