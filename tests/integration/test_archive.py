@@ -4,6 +4,7 @@ import os
 import re
 import shutil
 import signal
+import time
 
 import archived
 from archived import (fail_a_promotion, history_is_archived, promote_by_hand, standby_of, switch_over,
@@ -296,6 +297,28 @@ def test_a_segment_that_an_earlier_primary_archived_blocks_no_switchover_in_a_qu
     wait_for(lambda: primary.value("select last_failed_wal from pg_stat_archiver") == name, 20, "the archive rejects it")
     switch_over(trio, standby_of(trio))
     last, _ = archive.add_row()
+    assert archive.restored_rows() == list(range(1, last + 1))
+
+
+def test_a_forced_switchover_does_not_wait_for_an_archive_that_is_down(trio, archive):
+    _, name = archive.add_row()
+    switch_over(trio, standby_of(trio))
+    archive.add_row()
+    primary, successor = trio.primary(), standby_of(trio)
+    archived.backlog_is_settled(primary)
+    archive.stop()
+    mark = os.path.join(primary.data, "pg_wal", "archive_status", name)
+    os.rename(f"{mark}.done", f"{mark}.ready")
+    _, waiting = archive.add_row(wait=False)
+    wait_for(lambda: primary.value("select last_failed_wal from pg_stat_archiver") == name, 20, "the archiver is stuck on it")
+    began = time.monotonic()
+    successor.replctl("standby", "switchover", "--force", limit=90)
+    took = time.monotonic() - began
+    archive.go_on()
+    assert trio.wait_healthy(90) is successor
+    assert took < 15, "the time that a switchover without --force gives an inherited segment"
+    last, _ = archive.add_row()
+    wait_for(lambda: archived.has_segment(archive.path, waiting), 60, "the backlog is archived")
     assert archive.restored_rows() == list(range(1, last + 1))
 
 

@@ -339,7 +339,7 @@ bool should_await_archiver(switchover_purpose purpose, const api::switchover_req
                                        f.is == finding::verdict::blocked;
                             }) > 0;
     if (refusal_by(all, request.force)) return false;
-    return is_blocked ? own->second.archive_failing : own->second.archive_ready > 1;
+    return own->second.archive_failing ? is_blocked : !is_blocked && own->second.archive_ready > 1;
 }
 
 task<switchover_reply> run_switchover(const switchover_context& ctx, switchover_purpose purpose,
