@@ -47,7 +47,8 @@ def test_archived_commits_that_a_promotion_could_not_fetch_are_recorded(new_lab)
     lab = new_lab()
     standby = standby_behind_the_archive(lab, 2, "exit_255")
     lab.start_daemon(standby)
-    wait_for(lambda: standby.value("select pg_is_in_recovery()"), 60, "it is up")
+    wait_for(lambda: standby.replctl("daemon", "status", form="json", check=False).json["postgres"]["position"], 60,
+             "it has replayed its own WAL")
     force(standby)
     assert standby.value("select count(*) from kept") == 0
     commands_of(lab).behave("")
