@@ -89,6 +89,29 @@ std::optional<error> why_node_stays(const dissolve_context& ctx) {
     return std::nullopt;
 }
 
+// The leader's core refuses while a change of the register or an order to the guard is pending,
+// such as the admission of a standby that has just joined. Both end by themselves.
+task<result<void>> leave_when_settled(const dissolve_context& ctx) {
+    const boot_time deadline = platform::boot_now() + hand_over_limit;
+    // Between two commit rules there is a hold, which nobody would end.
+    const auto settled = [&ctx] {
+        if (ctx.server == nullptr) return true;
+        return !ctx.server->busy() &&
+               !(ctx.cluster.leads() &&
+                 postgres::is_hold(ctx.server->last().synchronous_standby_names));
+    };
+    const dissolve_membership order;
+    for (;;) {
+        const bool quiet = co_await ctx.cluster.changes.until(settled, deadline);
+        if (!quiet) co_return cannot_dissolve("repld is still changing PostgreSQL.", "Try again.");
+        const auto done = co_await ctx.cluster.request(order, commit_limit);
+        const bool pending = !done && done.error().code == errc::refused && ctx.cluster.leads() &&
+                             is_dissolving(ctx.cluster);
+        if (!pending || platform::boot_now() >= deadline) co_return done;
+        co_await ctx.cluster.changes.next(deadline);
+    }
+}
+
 // Until the core has agreed, a failure or a crash leaves a member, which restores its slots and
 // its mark.
 task<result<void>> end_membership(const dissolve_context& ctx) {
@@ -118,19 +141,9 @@ task<result<void>> end_membership(const dissolve_context& ctx) {
                 async::job(postgres::remove_mark, ctx.host.config.postgres->data_directory),
                 hand_over_limit);
         if (!done) co_return done;
-        // Between two commit rules there is a hold, which nobody would end.
-        const auto settled = [&ctx] {
-            return !ctx.server->busy() &&
-                   !(ctx.cluster.leads() &&
-                     postgres::is_hold(ctx.server->last().synchronous_standby_names));
-        };
         co_await ctx.server->observe();
-        const bool quiet =
-            co_await ctx.cluster.changes.until(settled, platform::boot_now() + hand_over_limit);
-        if (!quiet) co_return cannot_dissolve("repld is still changing PostgreSQL.", "Try again.");
     }
-    const dissolve_membership order;
-    co_return co_await ctx.cluster.request(order, commit_limit);
+    co_return co_await leave_when_settled(ctx);
 }
 
 // Returns what is left on this host.
