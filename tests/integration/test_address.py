@@ -36,7 +36,7 @@ def lab(routed):
     """n1 is the primary, and n2 gets the reads."""
     outage.lead_with(routed, "n1")
     for port, name in ((WRITES, "n1"), (READS, "n2"), (POOLERS, "n1")):
-        wait_for(lambda port=port, name=name: reached(through(port)) == routed[name].address, 30, f"port {port} leads to {name}")
+        wait_for(lambda port=port, name=name: servers_behind(port) == {routed[name].address}, 30, f"port {port} leads only to {name}")
     yield routed
     routed.network.heal()
 
@@ -73,6 +73,12 @@ def is_closed(session):
 def sessions(*strings):
     with contextlib.ExitStack() as stack:
         yield [stack.enter_context(contextlib.closing(Connection(each, 10))) for each in strings]
+
+
+def servers_behind(port):
+    """Concurrent sessions spread over every server that HAProxy counts as up. A promoted standby is one until two checks have failed."""
+    with sessions(*[through(port)] * 4) as opened:
+        return {server_of(each) for each in opened}
 
 
 class StallingReader(io.TextIOBase):

@@ -1,13 +1,15 @@
 """`cluster dissolve`: replication goes on without repld, and the cluster can be created again."""
 import os
+import pathlib
 import shutil
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from conftest import PATIENT, needs_product
-from lab import consumers, crash_points, http, settings
+from lab import consumers, crash_points, http, settings, slow_disk
 from lab.lab import holds_for, wait_for, writes_continue
 
 OPTIONS = {"hba": "host all repld {net} scram-sha-256\nhost replication repld {net} scram-sha-256\n", "postgres": consumers.SERVER}
@@ -104,6 +106,27 @@ def test_neither_a_vote_nor_a_table_is_lost_by_mistake(lab):
     primary = lab.wait_healthy(90)
     wait_for(lambda: dissolve(n2, check=False).code == 0, 20, "every member answers")
     assert primary.sql("select n from repld.mine", database="repld") == [(1,)]
+
+
+def test_a_pending_change_of_the_register_is_awaited(new_lab):
+    lab = new_lab()
+    slow_disk.install(lab)
+    lab.build(data=2, settings_=PATIENT, options=OPTIONS)
+    n1, n2 = lab.data_hosts()
+    wait_synchronous(n1)
+    for voter in (n2, lab["w"]):
+        slow_disk.slow_fsync(voter, 1)
+    register = pathlib.Path(n1.dir, "state", "register.json")
+    with ThreadPoolExecutor() as threads:
+        command = threads.submit(dissolve, n1)
+        wait_for(lambda: "being dissolved" in register.read_text(encoding="utf-8"), 30, "the pause is proposed")
+        # Queued behind the pause, so it is pending when the primary is ready to leave.
+        n1.replctl("cluster", "settings", "max_lag", "32MB")
+        command.result()
+    for host in (n1, n2):
+        assert not os.path.exists(os.path.join(host.data, "repld.member"))
+    n1.sql("create table written_after_dissolving ()")
+    assert lab.primaries() == [n1]
 
 
 @pytest.mark.parametrize("victim", ["n1", "n2", "w"])
