@@ -91,7 +91,9 @@ std::optional<error> why_node_stays(const dissolve_context& ctx) {
 
 // The leader's core refuses while a change of the register or an order to the guard is pending,
 // such as the admission of a standby that has just joined. Both end by themselves.
-task<result<void>> leave_when_settled(const dissolve_context& ctx) {
+// `released`: the members that the leader will tell to leave. One that it missed would stay marked.
+task<result<void>> leave_when_settled(const dissolve_context& ctx,
+                                      std::optional<node_set> released) {
     const boot_time deadline = platform::boot_now() + hand_over_limit;
     // Between two commit rules there is a hold, which nobody would end.
     const auto settled = [&ctx] {
@@ -104,6 +106,10 @@ task<result<void>> leave_when_settled(const dissolve_context& ctx) {
     for (;;) {
         const bool quiet = co_await ctx.cluster.changes.until(settled, deadline);
         if (!quiet) co_return cannot_dissolve("repld is still changing PostgreSQL.", "Try again.");
+        const auto missed = [&released](const member& m) { return !released->contains(m.id); };
+        if (released && ctx.cluster.leads() &&
+            std::ranges::any_of(ctx.cluster.state()->members, missed))
+            co_return cannot_dissolve("A node has joined meanwhile.", "Try again.");
         const auto done = co_await ctx.cluster.request(order, commit_limit);
         const bool pending = !done && done.error().code == errc::refused && ctx.cluster.leads() &&
                              is_dissolving(ctx.cluster);
@@ -114,7 +120,7 @@ task<result<void>> leave_when_settled(const dissolve_context& ctx) {
 
 // Until the core has agreed, a failure or a crash leaves a member, which restores its slots and
 // its mark.
-task<result<void>> end_membership(const dissolve_context& ctx) {
+task<result<void>> end_membership(const dissolve_context& ctx, std::optional<node_set> released) {
     const cluster_state state = *ctx.cluster.state();
     for (const member& m : state.members)
         if (m.id != ctx.cluster.id()) ctx.addresses.keep_for(m.id, m.address, farewell_time);
@@ -143,16 +149,18 @@ task<result<void>> end_membership(const dissolve_context& ctx) {
         if (!done) co_return done;
         co_await ctx.server->observe();
     }
-    co_return co_await leave_when_settled(ctx);
+    co_return co_await leave_when_settled(ctx, released);
 }
 
 // Returns what is left on this host.
-task<result<line_list>> leave_for_good(const dissolve_context& ctx) {
+task<result<line_list>> leave_for_good(const dissolve_context& ctx,
+                                       std::optional<node_set> released = {}) {
     if (auto why = why_node_stays(ctx)) co_return std::move(*why);
     // Keeps the jobs off the server, and the archive gate in force, until the hand-over is done.
     std::optional<join_state::attempt> exclusive(std::in_place, ctx.joining);
     if (ctx.cluster.is_member())
-        if (const auto ended = co_await end_membership(ctx); !ended) co_return ended.error();
+        if (const auto ended = co_await end_membership(ctx, released); !ended)
+            co_return ended.error();
     line_list left;
     if (ctx.server == nullptr) co_return left;
     if (ctx.server->last().core.state == server_state::primary)
@@ -315,7 +323,9 @@ task<dissolve_reply> dissolve_as_leader(const dissolve_context& ctx, api::dissol
     if (!is_dissolving(cluster)) done = co_await pause_for_work(ctx, std::move(note));
     if (done && checks) done = co_await check_members(ctx, others, true);
     if (!done) co_return done.error();
-    auto left = co_await leave_for_good(ctx);
+    node_set released;
+    for (const member& m : state.members) released.insert(m.id);
+    auto left = co_await leave_for_good(ctx, released);
     if (!left && cluster.is_member())
         co_return error{errc::needs_person, "could not dissolve the cluster",
                         one_line(left.error()),

@@ -108,25 +108,46 @@ def test_neither_a_vote_nor_a_table_is_lost_by_mistake(lab):
     assert primary.sql("select n from repld.mine", database="repld") == [(1,)]
 
 
-def test_a_pending_change_of_the_register_is_awaited(new_lab):
+def slow_pair(new_lab):
     lab = new_lab()
     slow_disk.install(lab)
     lab.build(data=2, settings_=PATIENT, options=OPTIONS)
-    n1, n2 = lab.data_hosts()
-    wait_synchronous(n1)
-    for voter in (n2, lab["w"]):
-        slow_disk.slow_fsync(voter, 1)
-    register = pathlib.Path(n1.dir, "state", "register.json")
+    wait_synchronous(lab["n1"])
+    return lab
+
+
+def dissolve_beside(lab, change):
+    """`change` is queued behind the pause, so it is pending when the primary is ready to leave."""
+    for name in ("n2", "w"):
+        slow_disk.slow_fsync(lab[name], 1)
+    register = pathlib.Path(lab["n1"].dir, "state", "register.json")
     with ThreadPoolExecutor() as threads:
-        command = threads.submit(dissolve, n1)
+        command = threads.submit(dissolve, lab["n1"], check=False)
         wait_for(lambda: "being dissolved" in register.read_text(encoding="utf-8"), 30, "the pause is proposed")
-        # Queued behind the pause, so it is pending when the primary is ready to leave.
-        n1.replctl("cluster", "settings", "max_lag", "32MB")
-        command.result()
+        change()
+        slow_disk.restore(lab)
+        return command.result()
+
+
+def test_a_pending_change_of_the_register_is_awaited(new_lab):
+    lab = slow_pair(new_lab)
+    n1, n2 = lab.data_hosts()
+    assert dissolve_beside(lab, lambda: n1.replctl("cluster", "settings", "max_lag", "32MB")).code == 0
     for host in (n1, n2):
         assert not os.path.exists(os.path.join(host.data, "repld.member"))
     n1.sql("create table written_after_dissolving ()")
     assert lab.primaries() == [n1]
+
+
+def test_a_node_that_joins_meanwhile_is_not_left_behind(new_lab):
+    lab = slow_pair(new_lab)
+    n1, late = lab["n1"], lab.add("w2", 8, role="witness")
+    lab.start_daemon(late)
+    token = n1.replctl("cluster", "token").out.strip()
+    assert dissolve_beside(lab, lambda: late.replctl("witness", "join", n1.peer, "--token", token)).code == 6
+    wait_for(lambda: dissolve(n1, check=False).code == 0, 40, "the repeated command succeeds")
+    lab.create("n1", **PATIENT)
+    lab.join(late, n1)
 
 
 @pytest.mark.parametrize("victim", ["n1", "n2", "w"])
