@@ -64,6 +64,7 @@ task<void> node_daemon::leave(std::string why) {
     // After the request nobody renews the lease, and the next daemon needs the rest of it.
     const bool primary = node_.leads() && node_.core.core().view().writable;
     if (primary) co_await node_.own_poolers.end();
+    if (primary) co_await node_.metadata.save_events();
     // systemd would queue the start of a fenced server behind this unit's stop job, so that start
     // is left to the next daemon.
     if (node_.server && node_.leads() && !node_.state()->paused && started_by_systemd() &&

@@ -123,7 +123,7 @@ def test_the_record_outlives_restarts_failovers_and_the_node_that_lost(new_lab):
     standby.replctl("cluster", "lost", "--acknowledge")
     primary = restart_daemons(lab)
     wait_green(lab)
-    assert len(events(primary, "loss_acknowledged")) == 1
+    assert len(wait_for(lambda: events(primary, "loss_acknowledged"), 20, "the event is written")) == 1
 
 
 def test_a_report_of_the_previous_release_is_entered(new_lab):

@@ -8,6 +8,7 @@ import pytest
 
 from conftest import PATIENT, Shelf, needs_product
 from guarded import guard_of, undisturbed, wait_reign, wait_writes
+from hosts import events
 from lab.lab import wait_for, writes_continue
 
 
@@ -146,3 +147,19 @@ def test_standby_restarted_by_a_person(patient):
         patient.wait_healthy(60)
     said = standby.log_text()[told:]
     assert "fencing PostgreSQL" not in said and "starting it as a standby" not in said
+
+
+def test_unwritten_events_outlast_a_restart_of_the_primarys_daemon(patient):
+    primary = patient.primary()
+    before = len(events(primary, "settings_changed"))
+    primary.sql("create function public.refuse() returns trigger language plpgsql as $$ begin raise 'not yet'; end $$; "
+                "create trigger held before insert on repld.events for each row execute function public.refuse()", database="repld")
+    try:
+        primary.replctl("cluster", "settings", "max_lag", "33MB")
+        primary.stop_daemon()
+        patient.start_daemon(primary)
+    finally:
+        primary.sql("drop function public.refuse() cascade", database="repld")
+    wait_for(lambda: len(events(primary, "settings_changed")) > before, 20, "the event is written")
+    wait_for(lambda: not os.path.exists(os.path.join(primary.dir, "state", "events.json")), 20, "the saved copy is removed")
+    assert len(events(primary, "settings_changed")) == before + 1

@@ -92,12 +92,16 @@ void metadata_keeper::save_if_slot_report(const schema::event_row& report) {
 
 task<void> metadata_keeper::save_events() {
     if (!cluster_.is_member()) co_return;
+    // A write in progress may still commit its events, which the next daemon would then repeat.
+    left_to_next_ = true;
+    const auto idle = [this] { return !writing_; };
+    co_await cluster_.changes.until(idle, platform::boot_now() + saved_events_limit);
     hand_over_events();
-    if (events_.history.pending().empty() && saved_.empty() && !store_failed_) co_return;
+    left_to_next_ = !events_.history.pending().empty();
+    if (!left_to_next_ && saved_.empty() && !store_failed_) co_return;
     saved_.clear();
     for (const schema::event_row& row : events_.history.pending())
         saved_.push_back(encode_event(row));
-    left_to_next_ = !saved_.empty();
     co_await store_saved_events();
 }
 
@@ -155,10 +159,14 @@ task<void> metadata_keeper::update(boot_time now) {
     if (!cluster_.leads()) reachability_.reset();
     if (leads_writable && now < writes_from_) co_return job_.wake(writes_from_ - now);
     // A stop waits for every session, and costs clients its time.
-    if (leads_writable && !cluster_.state()->switchover)
+    if (leads_writable && !cluster_.state()->switchover) {
+        writing_ = true;
         co_await write();
-    else
+        writing_ = false;
+        if (left_to_next_) cluster_.changes.notify();
+    } else {
         hand_over_events();
+    }
     const bool delivered = events_.history.pending().empty() && writer_.waiting_events() == 0;
     const bool obsolete = !saved_.empty() && (delivered || !cluster_.is_member());
     if (obsolete) saved_.clear();

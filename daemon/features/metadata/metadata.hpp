@@ -48,6 +48,7 @@ private:
     scheduler::handle job_;
     bool led_ = false;  // and was writable, in the last run
     boot_time writes_from_{};
+    bool writing_ = false;
     bool failed_ = false;         // the last write
     json saved_ = json::array();  // the events in the file
     bool store_failed_ = false;   // the file may differ from saved_
