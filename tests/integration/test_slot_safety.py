@@ -442,6 +442,7 @@ def test_the_report_of_a_failover_outlasts_power_cuts_before_it_is_in_the_table(
     saved = pathlib.Path(new.dir, "state", "events.json")
     saved.mkdir()
     slow_disk.slow_fsync(new, 0.1)
+    slow_disk.slow_down(old, "control", 5)   # or it may recover first, and be elected again
     old.kill_postmaster()
     wait_for(lambda: str(saved) in new.log_text(), 60, "the failure is logged")
     saved.rmdir()
